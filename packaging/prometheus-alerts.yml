@@ -28,13 +28,19 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "The data of {{ $labels.instance }} approaches the memory limit. Drain the queues, delete keys, or raise --max-memory."
-      - alert: KeyproofResidentMemoryHigh
-        expr: kvs_resident_memory_bytes > 0.9 * kvs_memory_budget_bytes
+          summary: "The keys of {{ $labels.instance }} approach the memory budget. Drain the queues, delete keys, or raise --max-memory."
+      - alert: KeyproofDataFilling
+        expr: kvs_memory_eviction_enabled == 0 and kvs_data_size_bytes > 0.8 * (kvs_data_size_limit_bytes > 0)
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} uses over 90 % of its memory budget, and may be killed. Give it more memory."
+          summary: "The data of {{ $labels.instance }} approaches its size limit. Drain the queues, delete keys, or raise --max-data-size."
+      - alert: KeyproofResidentMemoryHigh
+        expr: kvs_resident_memory_bytes > 0.95 * kvs_memory_limit_bytes
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} uses over 95 % of its memory budget, and may be killed. Give it more memory."
       - alert: KeyproofDiskFilling
         expr: >
           kvs_disk_available_bytes < 0.2 * kvs_disk_size_bytes

@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use clap::builder::TypedValueParser;
 use command_line::address;
 use raft::NodeId;
-use resp_server::Deployment;
+use storage::pool::MemoryPool;
 
 use crate::auth::access::Access;
 use crate::auth::tls::split_address;
@@ -71,7 +72,8 @@ pub struct Config {
         value_parser = clap::value_parser!(u64).range(1..=1024).map(|mib| mib << 20))]
     #[arg(help_heading = "Storage")]
     pub segment_bytes: Option<u64>,
-    /// Size of the storage engine's value cache, in MiB [default: an eighth of --max-memory]
+    /// Maximum size of the value cache, in MiB. It uses only free memory [default: a quarter of
+    /// --max-memory]
     #[arg(long, value_name = "MIB", help_heading = "Memory")]
     pub cache_mib: Option<u32>,
     /// Options for Redis clients.
@@ -114,22 +116,20 @@ impl Config {
         self.segment_bytes.unwrap_or(share)
     }
 
-    /// Returns the sizes of the storage engine's cache, index and segments.
-    pub(crate) fn engine_options(&self) -> storage::kvs::Options {
+    /// Returns the options of a storage engine that takes its memory from `pool`.
+    pub(crate) fn engine_options(&self, pool: &Arc<MemoryPool>) -> storage::kvs::Options {
         let memory = self.clients.memory_budget();
-        let mut options = memory.engine_options(Deployment::Replicated, self.cache_mib);
+        let mut options = memory.engine_options(pool, self.cache_mib);
         options.segment_bytes = self.segment_bytes.unwrap_or(options.segment_bytes);
         options
     }
 
-    /// Returns the limits on one request. The leader needs five times the size of a write, so by
-    /// default no request may write more than a script.
+    /// Returns the limits on one request.
     pub(crate) fn request_budget(&self) -> executor::Budget {
-        let mut limits = storage::Limits::default();
-        if self.clients.max_client_memory_mib.is_none() {
-            limits.batch_bytes = self.clients.memory_budget().script_bytes();
-        }
-        executor::Budget::within(self.clients.client_memory_bytes(), limits)
+        executor::Budget::within(
+            self.clients.client_memory_bytes(),
+            storage::Limits::default(),
+        )
     }
 
     /// Returns the other initial members and their peer addresses.
@@ -196,6 +196,7 @@ impl CommonSettings {
                 config.election_timeout.as_millis()
             ),
             format!("--max-memory={}", clients.max_memory),
+            format!("--max-data-size={}", clients.max_data_size),
             format!("--max-memory-policy={}", clients.max_memory_policy.name()),
             format!("--max-script-size={}", clients.max_script_size),
             format!("--max-script-time-ms={}", clients.max_script_time_ms),

@@ -137,9 +137,6 @@ pub(crate) struct Metrics {
     pub(crate) commit: Durations,
     requests: [Requests; KINDS.len()],
     tikv_requests: OnceLock<Vec<(&'static str, Requests)>>,
-    /// Number of client requests that this node refused because too many client requests were
-    /// waiting. Requests that were accepted first and refused later are not included.
-    pub(crate) requests_rejected: Counter,
     pub(crate) snapshots_delivered: Counter,
     pub(crate) snapshots_failed: Counter,
     pub(crate) snapshots_installed: Counter,

@@ -102,7 +102,7 @@ pub fn main() -> ExitCode {
     // A development cluster ends with its terminal.
     if matches!(verb, Verb::Run(_)) {
         resp_server::ignore_hangup();
-        resp_server::return_free_memory();
+        resp_server::watch_resident_memory();
     }
     if matches!(&verb, Verb::Run(arguments) if arguments.exit_with_stdin) {
         std::thread::spawn(|| {

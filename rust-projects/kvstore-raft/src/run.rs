@@ -111,7 +111,7 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
 
     // Health checks and Redis clients get answers while the node waits for DNS or loads its data.
     services.watch_certificates(&config);
-    let addr = services.serve_redis(&mut config)?;
+    let (addr, memory) = services.serve_redis(&mut config)?;
     services.serve_metrics(&config)?;
     let listeners = tokio::select! {
         () = &mut stop => return Ok(()),
@@ -140,7 +140,7 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
     let opened = open_states(
         inbox.timed_files(),
         &config.data_dir,
-        config.engine_options(),
+        config.engine_options(&memory),
     );
     let opened = opened.map_err(DataDirError::from)?;
     let supervisor = Supervisor {

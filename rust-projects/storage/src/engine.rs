@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use crate::kvs::entry_bytes;
 use crate::{Batch, Direction, EngineKind, Error, KeyRange, Op, Result};
 
 /// Position of a batch in the order of all batches of an engine, counted from 1. 0 means before the
@@ -148,14 +149,27 @@ pub struct Usage {
     pub keys: u64,
     /// Total length of the keys and values, in bytes.
     pub bytes: u64,
-    /// Total number of bytes by which the keys exceed [`Usage::SHORT_KEY_BYTES`].
-    pub long_key_bytes: u64,
+    /// Total length of the keys alone, in bytes.
+    pub key_bytes: u64,
+    /// The memory that the keys occupy in the index of the engine `kvs`, in bytes. It does not
+    /// include the index's unused room, so it is the same on every replica and after a restart.
+    pub index_bytes: u64,
+}
+
+impl std::ops::Add for Usage {
+    type Output = Self;
+
+    fn add(self, other: Self) -> Self {
+        Self {
+            keys: self.keys + other.keys,
+            bytes: self.bytes + other.bytes,
+            key_bytes: self.key_bytes + other.key_bytes,
+            index_bytes: self.index_bytes + other.index_bytes,
+        }
+    }
 }
 
 impl Usage {
-    /// Maximum length of a key that does not count in [`Usage::long_key_bytes`].
-    pub const SHORT_KEY_BYTES: usize = 40;
-
     /// Returns the usage of one pair.
     pub fn of_pair(key: &[u8], value_len: usize) -> Self {
         let mut usage = Self::default();
@@ -178,18 +192,25 @@ impl Usage {
 
     /// Counts a change of `key`. `old` and `new` are the lengths of its value, or `None` if it has
     /// no value.
+    #[inline]
     pub fn change(&mut self, key: &[u8], old: Option<usize>, new: Option<usize>) {
-        let long_key_bytes = key.len().saturating_sub(Self::SHORT_KEY_BYTES) as u64;
-        if let Some(len) = new {
-            self.keys += 1;
-            self.long_key_bytes += long_key_bytes;
-            self.bytes += (key.len() + len) as u64;
-        }
-        if let Some(len) = old {
-            self.keys -= 1;
-            // A reader may count only the keys, and not their values.
-            self.bytes = self.bytes.saturating_sub((key.len() + len) as u64);
-            self.long_key_bytes = self.long_key_bytes.saturating_sub(long_key_bytes);
+        // A reader may count only the keys, so the other differences can be negative.
+        let pair_len = |value_len: Option<usize>| value_len.map_or(0, |len| key.len() + len) as u64;
+        self.bytes = (self.bytes + pair_len(new)).saturating_sub(pair_len(old));
+
+        let key_bytes = key.len() as u64;
+        match (old, new) {
+            (None, Some(_)) => {
+                self.keys += 1;
+                self.key_bytes += key_bytes;
+                self.index_bytes += entry_bytes(key.len());
+            }
+            (Some(_), None) => {
+                self.keys -= 1;
+                self.key_bytes = self.key_bytes.saturating_sub(key_bytes);
+                self.index_bytes = self.index_bytes.saturating_sub(entry_bytes(key.len()));
+            }
+            _ => {}
         }
     }
 }
@@ -204,7 +225,7 @@ pub struct Limits {
     /// Maximum size of a batch, in bytes: the total length of its keys and values.
     pub batch_bytes: usize,
     /// Maximum number of keys that a batch changes, including those of its range deletions. Only
-    /// the engine `tikv` has such a limit, and checks it itself.
+    /// the engines `tikv` and `fjall` have such a limit, and check it themselves.
     pub batch_keys: usize,
 }
 

@@ -74,6 +74,7 @@ pub mod memory;
 mod mutex;
 mod overlay;
 mod owner;
+pub mod pool;
 mod range;
 #[cfg(feature = "sled")]
 pub mod sled_engine;

@@ -109,7 +109,7 @@ impl KeyRange {
 
     /// Returns the first bytes of the keys, if the range has all keys that begin with them and no
     /// others.
-    pub(crate) fn whole_columns(&self) -> Option<RangeInclusive<u8>> {
+    pub fn whole_columns(&self) -> Option<RangeInclusive<u8>> {
         match self.as_slices() {
             (Bound::Included(&[first]), Bound::Excluded(&[end])) if first < end => {
                 Some(first..=end - 1)

@@ -20,7 +20,7 @@ const FAILURE: u8 = 1;
 fn main() -> ExitCode {
     let args = command_line::parse::<Args>();
     resp_server::ignore_hangup();
-    resp_server::return_free_memory();
+    resp_server::watch_resident_memory();
     let (log, writer) = resp_server::LogThread::start();
 
     match run(&args, BoxMakeWriter::new(writer)) {

@@ -71,7 +71,8 @@ pub struct Args {
     #[arg(long, value_name = "MS", default_value_t = 1000, value_parser = clap::value_parser!(u64).range(1..=3_600_000))]
     pub sync_interval_ms: u64,
 
-    /// Size of the kvs engine's value cache, in MiB [default: an eighth of --max-memory]
+    /// Maximum size of the kvs engine's value cache, in MiB. It uses only free memory [default: a
+    /// quarter of --max-memory]
     #[arg(long, value_name = "MIB", help_heading = "Memory")]
     pub cache_mib: Option<u32>,
 

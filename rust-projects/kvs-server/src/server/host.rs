@@ -99,15 +99,15 @@ impl ServerInfo for ServerHost {
 
         // The other engines must read all data to count it, so they count only if the client names
         // the section in INFO.
-        let is_counted = match self.engine.kind() {
-            EngineKind::Kvs => info.wants("Keyspace") || info.wants("Memory"),
-            _ => sections.iter().any(|name| name == "keyspace"),
-        };
-        if is_counted {
-            info.set_data(&keyspace::Summary::read(
-                self.engine.latest(),
-                self.clock.now(),
-            ));
+        let (data, now) = (self.engine.latest(), self.clock.now());
+        match self.engine.kind() {
+            EngineKind::Kvs if info.wants("Keyspace") || info.wants("Memory") => {
+                info.set_data(&keyspace::Summary::read_engine(data, now));
+            }
+            _ if sections.iter().any(|name| name == "keyspace") => {
+                info.set_data(&keyspace::Summary::read(data, now));
+            }
+            _ => {}
         }
         info.into_text()
     }

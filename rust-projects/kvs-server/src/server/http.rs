@@ -78,7 +78,9 @@ fn metrics(host: &ServerHost) -> String {
     let memory_limit = host.clients.settings().memory_limit();
     let storage = StorageMetrics {
         memory_limit,
-        records: memory_limit.and_then(|_| keyspace::usage(host.engine.latest()).ok()),
+        records: memory_limit
+            .and_then(|_| keyspace::Footprint::of_engine(host.engine.latest()).ok()),
+        memory: Some(std::sync::Arc::clone(host.clients.settings().memory())),
         disk: disk(host),
         engine: (host.engine_stats)(),
     };

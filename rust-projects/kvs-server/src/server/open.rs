@@ -6,6 +6,7 @@ use std::sync::Arc;
 use commands::clock::CLOCK_KEY;
 use storage::file::RealFs;
 use storage::kvs::{self, LogEngine, Recovery};
+use storage::pool::Reservation;
 use storage::{Checkpoint, Durability, EngineKind, Error, Identity, MemoryEngine, SledEngine};
 
 use super::ServerError;
@@ -16,10 +17,13 @@ pub(crate) struct OpenEngine {
     /// The same engine, if it can be copied while it runs.
     pub(crate) checkpoint: Option<Arc<dyn Checkpoint>>,
     pub(crate) stats: Box<dyn Fn() -> Option<kvs::Stats> + Send + Sync>,
+    /// The memory of an engine that does not count its own.
+    pub(crate) memory: Option<Reservation>,
 }
 
 /// Opens `engine` in `dir`. Without `engine`, opens the engine of the existing data, or kvs for a
-/// new directory. The other engines take only the sync policy from `options`.
+/// new directory. The other engines take only the sync policy from `options`, and fjall also
+/// its share of the memory.
 pub(crate) fn open(
     engine: Option<EngineKind>,
     dir: &Path,
@@ -66,6 +70,7 @@ fn open_engine(
                 checkpoint: Some(Arc::new(engine.clone())),
                 engine: Arc::new(engine),
                 stats: Box::new(move || Some(data_stats(&stats))),
+                memory: None,
             })
         }
         EngineKind::Sled => {
@@ -76,16 +81,23 @@ fn open_engine(
                 engine: Arc::new(SledEngine::open(dir, policy)?),
                 stats: Box::new(|| None),
                 checkpoint: None,
+                memory: None,
             })
         }
         #[cfg(not(feature = "fjall"))]
         EngineKind::Fjall => Err(ServerError::MissingFeature(engine)),
         #[cfg(feature = "fjall")]
         EngineKind::Fjall => {
-            let engine = Arc::new(storage_fjall::FjallEngine::open(dir, policy)?);
+            // fjall cannot report what it has allocated, so it reserves all that an index may have.
+            let memory = options.memory.reserve(storage::pool::Part::Index);
+            memory.resize(options.memory.index_ceiling() / 6 * 5);
+
+            let engine = storage_fjall::FjallEngine::open(dir, policy, memory.bytes())?;
+            let engine = Arc::new(engine);
             Ok(OpenEngine {
                 checkpoint: Some(engine.clone()),
                 engine,
+                memory: Some(memory),
                 stats: Box::new(|| None),
             })
         }
@@ -93,6 +105,7 @@ fn open_engine(
             engine: Arc::new(MemoryEngine::new()),
             stats: Box::new(|| None),
             checkpoint: None,
+            memory: None,
         }),
         engine @ EngineKind::Tikv => Err(Error::NoDirectory { engine }.into()),
     }

@@ -11,6 +11,7 @@ mod data_set;
 mod differential;
 mod durability;
 mod harness;
+mod memory;
 mod monitoring;
 mod operation;
 mod programs;

@@ -147,7 +147,7 @@ fn metrics_of_the_dashboard_and_the_alerts_exist() {
 
 #[test]
 fn metrics_show_the_memory_limit_and_rejected_writes() {
-    let (server, _dir) = on_disk(&["--metrics-addr=127.0.0.1:0", "--max-memory=1mb"]);
+    let (server, _dir) = on_disk(&["--metrics-addr=127.0.0.1:0", "--max-data-size=1mb"]);
     monitoring::check_full_memory(server.addr.port(), metrics_port(&server));
 }
 

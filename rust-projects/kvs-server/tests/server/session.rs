@@ -215,8 +215,8 @@ fn server_evicts_unused_keys_above_the_memory_limit() {
     server
         .raw()
         .ask(pipeline.as_bytes(), &b"+OK\r\n:1\r\n".repeat(500));
-    // Under LRU, each of these keys is charged about 646 bytes.
-    assert!((150..=160).contains(&server.keys()));
+    // Each of these keys occupies about 150 bytes, and the keys get three fifths of the budget.
+    assert!((380..=440).contains(&server.keys()), "{}", server.keys());
     assert_eq!(server.info("evicted_keys") + server.keys() as u64, 502);
     watcher.ask(b"MULTI\r\nEXEC\r\n", b"+OK\r\n*-1\r\n");
 }

@@ -13,11 +13,14 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
-use replica::{Space, Staging, StateEngine};
+use bytes::Bytes;
+use replica::{Space, Staging, StateEngine, StateWriter};
 use resp_server::http::Disk;
 use storage::file::{FileSystem, RealFs};
-use storage::kvs::{LogEngine, Options, Purpose, Reserve, Stats, is_engine_file};
+use storage::kvs::{Loader, LogEngine, Options, Purpose, Reserve, Stats, is_engine_file};
+use storage::pool::{MemoryPool, Part};
 
 /// Number of bytes of the reserve that a write to the log must leave free, so that a deletion can
 /// follow it. Writes of at most this size may use these bytes.
@@ -25,6 +28,9 @@ const LAST_RESERVE_BYTES: u64 = 256 << 10;
 /// If the disk has no free inodes, deletions leave this many bytes of the current files for the log
 /// entries that reads wait for.
 const KEPT_FILE_BYTES: u64 = 128 << 10;
+/// Maximum time for which a new engine waits until the readers of the old one have finished.
+const READERS_TIMEOUT: Duration = Duration::from_secs(60);
+const READERS_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The engines of a data directory.
 #[derive(Debug, Clone)]
@@ -66,7 +72,8 @@ pub enum StateError {
     Storage(#[from] storage::Error),
 }
 
-fn name(number: u32) -> String {
+/// Returns the name of an engine's directory. The first engine has the number 0.
+pub(super) fn name(number: u32) -> String {
     match number {
         0 => "state".to_owned(),
         number => format!("state-{number}"),
@@ -180,6 +187,11 @@ impl StateDirs {
         Ok(Arc::new(self.0.directories().live.engine.clone()?))
     }
 
+    /// Returns the pool from which the engines take their memory.
+    pub(crate) fn memory(&self) -> &Arc<MemoryPool> {
+        &self.0.options.memory
+    }
+
     /// Returns the damage that the engine in use has found in the background.
     pub(crate) fn damage(&self) -> Option<storage::Error> {
         self.0.directories().live.engine.as_ref().ok()?.damage()
@@ -276,17 +288,18 @@ impl StateDirs {
     pub(crate) fn stage(&self) -> storage::Result<Box<dyn Staging>> {
         let inner = Arc::clone(&self.0);
         let number = inner.take_number();
-        let opened = inner.reserve.retry(Purpose::Essential, || {
+        let created = inner.reserve.retry(Purpose::Essential, || {
             empty(&*inner.options.files, &inner.path(number))?;
-            LogEngine::open(&inner.path(number), inner.options.clone())
+            Loader::create(&inner.path(number), inner.options.clone())
         });
-        let engine = opened.inspect_err(|_| inner.release(number))?;
+        let loader = created.inspect_err(|_| inner.release(number))?;
 
         Ok(Box::new(StagedEngine {
             inner,
             number,
-            shared: Arc::new(engine.clone()),
-            engine: Some(engine),
+            loader: Some(loader),
+            engine: None,
+            must_be_kept: false,
         }))
     }
 }
@@ -336,50 +349,109 @@ impl Inner {
     }
 }
 
-/// An engine that receives a snapshot beside the engine in use.
+/// An engine that receives a snapshot beside the engine in use. It has no index until there is
+/// memory for one.
 struct StagedEngine {
     inner: Arc<Inner>,
     number: u32,
-    shared: Arc<dyn StateEngine>,
-    /// The engine that receives the snapshot; `None` after the switch, when it is the engine in
-    /// use.
+    /// `None` once all pairs are written.
+    loader: Option<Loader>,
+    /// The finished engine, if its index fits into memory beside the one in use.
     engine: Option<LogEngine>,
+    /// True once the file `STATE` may name this engine.
+    must_be_kept: bool,
+}
+
+impl StagedEngine {
+    fn open(&self) -> storage::Result<LogEngine> {
+        LogEngine::open(&self.inner.path(self.number), self.inner.options.clone())
+    }
+
+    /// Discards the engine in use, and opens this one when the old index has left the memory.
+    fn open_instead(&self) -> storage::Result<LogEngine> {
+        let cause = "a snapshot is replacing the state".to_owned();
+        let former = self.make_live(Err(storage::Error::Poisoned { cause }));
+        let is_in_memory = former.engine.as_ref().ok().map(LogEngine::watch_index);
+        Arc::clone(&self.inner).discard(former.number, former.engine.ok());
+
+        let deadline = Instant::now() + READERS_TIMEOUT;
+        while is_in_memory.as_ref().is_some_and(|check| check()) {
+            if Instant::now() >= deadline {
+                tracing::warn!(
+                    "a backup or a long read still uses the replaced state, so this node may exceed its memory budget"
+                );
+                break;
+            }
+            std::thread::sleep(READERS_CHECK_INTERVAL);
+        }
+
+        let opened = self.open();
+        self.make_live(opened.clone());
+        opened
+    }
+
+    /// Makes `engine` the one in use, and returns the former one.
+    fn make_live(&self, engine: storage::Result<LogEngine>) -> LiveEngine {
+        let number = self.number;
+        std::mem::replace(
+            &mut self.inner.directories().live,
+            LiveEngine { number, engine },
+        )
+    }
+}
+
+impl StateWriter for StagedEngine {
+    fn put(&mut self, key: Bytes, value: Bytes) -> storage::Result<()> {
+        let loader = self.loader.as_mut().expect("no pair follows the end");
+        loader.put(&key, &value)
+    }
+
+    fn finish(&mut self) -> storage::Result<()> {
+        let Some(mut loader) = self.loader.take() else {
+            return Ok(());
+        };
+        loader.finish()?;
+        let index_bytes = loader.index_bytes();
+        drop(loader);
+
+        // Building the index here spares the node's thread a pause.
+        let memory = &self.inner.options.memory;
+        let both_bytes = memory.used(Part::Index) + index_bytes + index_bytes / 8;
+        if both_bytes <= memory.index_ceiling() {
+            self.engine = Some(self.open()?);
+        }
+        Ok(())
+    }
 }
 
 impl Staging for StagedEngine {
-    fn engine(&self) -> &Arc<dyn StateEngine> {
-        &self.shared
-    }
-
     fn switch(mut self: Box<Self>) -> storage::Result<Arc<dyn StateEngine>> {
-        let engine = self.engine.take();
-        let inner = Arc::clone(&self.inner);
-        let text = format!("{}\n", name(self.number));
+        self.finish()?;
 
         // If the file `STATE` cannot be written, a restart may open the old or the new engine, so
         // both are kept.
-        let files = &inner.options.files;
+        self.must_be_kept = true;
+        let inner = Arc::clone(&self.inner);
+        let text = format!("{}\n", name(self.number));
         let path = pointer(&inner.dir);
         inner.reserve.retry(Purpose::Essential, || {
-            files.write_durably(&path, text.as_bytes())
+            inner.options.files.write_durably(&path, text.as_bytes())
         })?;
 
-        if let Some(engine) = engine {
-            let live = LiveEngine {
-                number: self.number,
-                engine: Ok(engine),
-            };
-            let former = std::mem::replace(&mut inner.directories().live, live);
-            inner.discard(former.number, former.engine.ok());
-        }
-        Ok(Arc::clone(&self.shared))
+        let Some(engine) = self.engine.take() else {
+            return Ok(Arc::new(self.open_instead()?));
+        };
+        let former = self.make_live(Ok(engine.clone()));
+        inner.discard(former.number, former.engine.ok());
+        Ok(Arc::new(engine))
     }
 }
 
 impl Drop for StagedEngine {
     fn drop(&mut self) {
-        if let Some(engine) = self.engine.take() {
-            Arc::clone(&self.inner).discard(self.number, Some(engine));
+        self.loader = None;
+        if !self.must_be_kept {
+            Arc::clone(&self.inner).discard(self.number, self.engine.take());
         }
     }
 }
@@ -412,6 +484,14 @@ mod tests {
             engine.submit(&batch)?;
         }
         engine.sync().map(drop)
+    }
+
+    /// Works like [`fill`] for a new engine.
+    fn load(staging: &mut dyn Staging, text: &'static str) -> storage::Result<()> {
+        for key in 0..10_u8 {
+            staging.put(vec![key].into(), text.into())?;
+        }
+        staging.finish()
     }
 
     /// Returns the value that all keys in `reader` have, or `None` if there are no keys. Panics if
@@ -461,8 +541,8 @@ mod tests {
         fill(&*states.engine().unwrap(), "old").unwrap();
         let view = states.engine().unwrap().snapshot().unwrap();
         for (number, text) in [(1, "new"), (0, "newer"), (1, "newest")] {
-            let staging = states.stage().unwrap();
-            fill(&**staging.engine(), text).unwrap();
+            let mut staging = states.stage().unwrap();
+            load(&mut *staging, text).unwrap();
             let engine = staging.switch().unwrap();
             assert_eq!(found(&*engine).as_deref(), Some(text));
             assert_eq!(found(&*states.engine().unwrap()).as_deref(), Some(text));
@@ -480,10 +560,10 @@ mod tests {
         let files = FaultFs::new();
         let states = open(&files).unwrap();
         fill(&*states.engine().unwrap(), "old").unwrap();
-        let first = states.stage().unwrap();
-        let second = states.stage().unwrap();
-        fill(&**first.engine(), "new").unwrap();
-        fill(&**second.engine(), "newer").unwrap();
+        let mut first = states.stage().unwrap();
+        let mut second = states.stage().unwrap();
+        load(&mut *first, "new").unwrap();
+        load(&mut *second, "newer").unwrap();
         drop((first, second));
         assert_eq!((files_in(&files, 1), files_in(&files, 2)), (0, 0));
         assert_eq!(found(&*states.engine().unwrap()).as_deref(), Some("old"));
@@ -495,8 +575,8 @@ mod tests {
     fn two_switches(files: &FaultFs) -> Result<(), StateError> {
         let states = open(files)?;
         for text in ["new", "newer"] {
-            let staging = states.stage()?;
-            fill(&**staging.engine(), text)?;
+            let mut staging = states.stage()?;
+            load(&mut *staging, text)?;
             staging.switch()?;
         }
         Ok(())

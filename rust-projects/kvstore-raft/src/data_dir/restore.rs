@@ -9,6 +9,7 @@ use raft::{Configuration, Entry, HardState, Index, LogId, NodeId, Payload, Write
 use raft_log::RaftLog;
 use replica::{Restore, Settings};
 use storage::file::{FileSystem, PartialDir, RealFs};
+use storage::kvs::Loader;
 
 use super::error::DataDirError;
 use super::identity::{self, Identity, log_dir};
@@ -47,8 +48,8 @@ fn fill(
     name: &str,
     backup: &mut dyn Read,
 ) -> Result<LogId, DataDirError> {
-    let engine = open_states(Arc::new(RealFs), partial, engine_options())?.engine()?;
-    let mut filling = Restore::new(&*engine);
+    let mut engine = Loader::create(&partial.join(super::engines::name(0)), engine_options())?;
+    let mut filling = Restore::new(&mut engine);
     let mut piece = vec![0; PIECE_BYTES];
     loop {
         match backup.read(&mut piece).map_err(DataDirError::Backup)? {

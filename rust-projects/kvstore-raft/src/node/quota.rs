@@ -36,13 +36,6 @@ impl Quota {
         u32::try_from(bytes.clamp(share, self.limit.bytes)).unwrap_or(u32::MAX)
     }
 
-    /// Reserves quota for one request of size `bytes`. Returns `None` if too little is left.
-    pub(crate) fn try_acquire(&self, bytes: usize) -> Option<Permit> {
-        Arc::clone(&self.bytes)
-            .try_acquire_many_owned(self.cost(bytes))
-            .ok()
-    }
-
     /// Reserves quota for one request of size `bytes`. Waits until enough is left.
     pub(crate) async fn acquire(&self, bytes: usize) -> Permit {
         let permit = Arc::clone(&self.bytes).acquire_many_owned(self.cost(bytes));

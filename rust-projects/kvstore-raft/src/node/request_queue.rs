@@ -1,24 +1,24 @@
 //! The queues of requests for a node's thread, and the limits on them.
 //!
 //! Clients and peers have separate quotas, so a flood of client requests cannot hold up Raft's
-//! messages. A client's request that exceeds the quota is refused at once and not executed. An
-//! accepted request uses the quota until it is answered. A peer's message that exceeds
-//! the quota waits, and delays the later messages of its stream.
+//! messages. A client's request that exceeds the quota waits, and its connection reads no further
+//! request meanwhile. An accepted request uses the quota until it is answered. A peer's message
+//! that exceeds the quota waits too, and delays the later messages of its stream.
 //!
 //! ```text
-//!   clients --- no quota: BUSY ---> clients' queue --.
+//!   clients --- no quota: wait ---> clients' queue --.
 //!                                                    |--> node: takes from the others' queue first,
 //!   peers ----- no quota: wait ---> others' queue ---'    but every eighth turn belongs to the clients
 //!   disk, operators --------------> (few)
 //! ```
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
 use executor::RunningScripts;
 use percolator::Timestamp;
-use raft::{Configuration, Envelope, Index, LogId, NodeId, Refused, Role, Term};
+use raft::{Configuration, Envelope, Index, LogId, NodeId, Role, Term};
 use redis_replica::Answer;
 use replica::{
     AdminCommand, Changes, PeerMessage, ReceivedSnapshot, Request, Snapshot, StateEngine,
@@ -27,6 +27,7 @@ use replica::{
 use resp::Reply;
 use resp_server::{Client, Clients, Memory};
 use storage::file::{FileSystem, RealFs};
+use storage::pool::Pressure;
 use tokio::sync::{oneshot, watch};
 
 use super::arrivals::Arrivals;
@@ -35,10 +36,11 @@ use super::slow_disk::DiskSpeeds;
 use super::timed_files::Timed;
 use crate::metrics::{Consistency, Metrics};
 
-/// Limits on client requests that are not answered yet.
+/// Limits on client requests that are not answered yet. The leader refuses a request that has
+/// waited for seconds, so a longer queue would not help.
 const CLIENTS: Limit = Limit {
     count: 16_384,
-    bytes: 256 << 20,
+    bytes: 32 << 20,
 };
 /// Limits on peers' messages that the node's thread has not taken from the queue yet.
 const PEERS: Limit = Limit {
@@ -78,7 +80,7 @@ pub(crate) enum NodeRequest {
     /// Log entries that were read from the disk for a peer; none if they cannot be read.
     Loaded(NodeId, Vec<raft::Entry>),
     /// The end of an engine's sync. If the sync succeeded, the engine is durable up to the index.
-    Flushed(Arc<dyn StateEngine>, Index, Result<(), storage::Error>),
+    Flushed(Weak<dyn StateEngine>, Index, Result<(), storage::Error>),
     /// Asks for the node's status.
     Status(oneshot::Sender<(Status, DataStatus)>),
     /// Asks for a detailed report.
@@ -391,6 +393,12 @@ impl NodeHandle {
         &self.waiting.redis_clients
     }
 
+    /// Returns true if the index may not grow any further.
+    pub(crate) fn is_memory_exhausted(&self) -> bool {
+        let clients = self.redis_clients().get();
+        clients.is_some_and(|clients| clients.settings().memory().pressure() == Pressure::Exhausted)
+    }
+
     /// Returns the scripts that this node runs as the leader.
     pub(crate) fn running_scripts(&self) -> &RunningScripts {
         &self.waiting.running_scripts
@@ -554,7 +562,7 @@ impl NodeHandle {
         self.admit(kind, bytes, read).await
     }
 
-    /// Sends a request of `bytes` bytes if the clients' quota allows it, and counts its answer.
+    /// Sends a request of `bytes` bytes once the clients' quota allows it, and counts its answer.
     async fn admit(
         &self,
         kind: Consistency,
@@ -562,13 +570,8 @@ impl NodeHandle {
         request: impl FnOnce(ResponseSender) -> NodeRequest,
     ) -> Answer {
         let arrived = Instant::now();
-        let answer = match self.clients.try_acquire(bytes) {
-            Some(permit) => self.answer(Some(permit), request).await,
-            None => {
-                self.metrics.requests_rejected.inc();
-                Answer::Refused(Refused::Busy)
-            }
-        };
+        let permit = self.clients.acquire(bytes).await;
+        let answer = self.answer(Some(permit), request).await;
         self.metrics.answered(kind, &answer, arrived.elapsed());
         answer
     }
@@ -677,6 +680,8 @@ impl Drop for WakeOnDrop<'_> {
 mod tests {
     use std::pin::pin;
 
+    use raft::Refused;
+
     use super::*;
 
     const TIMEOUT: Duration = Duration::from_secs(10);
@@ -700,8 +705,6 @@ mod tests {
             _ => panic!("expected a client's request"),
         }
     }
-
-    const BUSY: Option<Answer> = Some(Answer::Refused(Refused::Busy));
 
     #[tokio::test]
     async fn only_redis_and_stop_requests_stay_queued_during_a_repair() {
@@ -763,46 +766,37 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn requests_over_the_count_limit_are_refused() {
-        let (inbox, incoming) = NodeHandle::with_limits(limit(2, 1 << 20), limit(1, 1));
+    async fn requests_over_the_count_limit_wait() {
+        let (inbox, incoming) = NodeHandle::with_limits(limit(1, 1 << 20), limit(1, 1));
         let mut first = pin!(inbox.write(request(1), None));
         let mut second = pin!(inbox.write(request(1), None));
         assert_eq!(state(&mut first).await, None);
-        assert_eq!(state(&mut second).await, None);
-        let mut third = pin!(inbox.write(request(1), None));
-        assert_eq!(state(&mut third).await, BUSY);
-        answer(&incoming);
+
         // The quota is in use until the answer, not only until the node takes the request.
         let Some(NodeRequest::Write(_, taken)) = incoming.next(TIMEOUT) else {
-            panic!("expected the second request");
+            panic!("expected the first request");
         };
-        assert!(
-            incoming.try_next().is_none(),
-            "the third request must not be queued"
-        );
-        let mut fourth = pin!(inbox.write(request(1), None));
-        assert_eq!(state(&mut fourth).await, None);
-        let mut fifth = pin!(inbox.write(request(1), None));
-        assert_eq!(state(&mut fifth).await, BUSY);
+        assert_eq!(state(&mut second).await, None);
+        assert!(incoming.try_next().is_none());
+
         taken.send(Answer::Unknown);
-        assert_eq!(inbox.clients.used().count, 1);
+        assert_eq!(state(&mut second).await, None);
+        assert!(incoming.try_next().is_some());
     }
 
     #[tokio::test]
-    async fn oversized_request_is_accepted_only_if_the_queue_is_empty() {
+    async fn oversized_request_waits_until_the_queue_is_empty() {
         let (inbox, incoming) = NodeHandle::with_limits(limit(10, 10_000), limit(1, 1));
         let mut first = pin!(inbox.write(request(6000), None));
+        let mut huge = pin!(inbox.write(request(20_000), None));
         assert_eq!(state(&mut first).await, None);
-        let mut second = pin!(inbox.write(request(6000), None));
-        assert_eq!(state(&mut second).await, BUSY);
-        let mut huge = pin!(inbox.write(request(20_000), None));
-        assert_eq!(state(&mut huge).await, BUSY);
+        assert_eq!(state(&mut huge).await, None);
+
         answer(&incoming);
-        let mut huge = pin!(inbox.write(request(20_000), None));
+        assert!(incoming.try_next().is_none());
         assert_eq!(state(&mut huge).await, None);
         assert_eq!(inbox.clients.used(), limit(1, 10_000));
-        let mut small = pin!(inbox.write(request(1), None));
-        assert_eq!(state(&mut small).await, BUSY);
+
         answer(&incoming);
         assert_eq!(inbox.clients.used(), limit(0, 0));
     }

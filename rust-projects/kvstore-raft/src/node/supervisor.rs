@@ -139,7 +139,13 @@ impl Supervisor {
         let budget = config.request_budget();
         let read_threads = executor::Readers::default_threads();
         let scripts = inbox.running_scripts().clone();
-        let replica = redis_replica::RedisReplica::new(replica, budget, read_threads, scripts)?;
+        let replica = redis_replica::RedisReplica::new(
+            replica,
+            budget,
+            read_threads,
+            scripts,
+            self.states.memory(),
+        )?;
         let disk = (log, self.states.clone());
         Node::new(replica, disk, peers, shared, inbox, incoming, started)?.run(ever_applied)
     }

@@ -12,7 +12,7 @@
 
 use std::collections::HashMap;
 use std::ops::RangeInclusive;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use raft::{Index, Liveness, Message, NodeId};
@@ -686,7 +686,7 @@ impl Node {
         let inbox = self.inbox.clone();
         run_in_background(move || {
             let synced = engine.sync().map(drop);
-            inbox.send(NodeRequest::Flushed(engine, index, synced));
+            inbox.send(NodeRequest::Flushed(Arc::downgrade(&engine), index, synced));
         });
     }
 
@@ -706,12 +706,12 @@ impl Node {
 
     fn flushed(
         &mut self,
-        engine: &Arc<dyn StateEngine>,
+        engine: &Weak<dyn StateEngine>,
         index: Index,
         synced: Result<(), storage::Error>,
     ) -> Result<(), NodeError> {
         // The sync of an engine that a snapshot has replaced says nothing about the current engine.
-        if !Arc::ptr_eq(engine, self.replica.machine().engine()) {
+        if !engine.ptr_eq(&Arc::downgrade(self.replica.machine().engine())) {
             return self.step(Event::Flushed(0));
         }
         synced?;
@@ -755,7 +755,10 @@ impl Node {
         }
 
         let status = DataStatus {
-            summary: commands::keyspace::Summary::read(machine.engine().latest(), machine.time()),
+            summary: commands::keyspace::Summary::read_engine(
+                machine.engine().latest(),
+                machine.time(),
+            ),
             removed: self.replica.removed(),
             maintenance_error: self
                 .states
@@ -774,7 +777,11 @@ impl Node {
             let clients = self.inbox.redis_clients().get();
             let metrics = StorageMetrics {
                 memory_limit: clients.and_then(|clients| clients.settings().memory_limit()),
-                records: commands::keyspace::usage(self.replica.machine().engine().latest()).ok(),
+                records: commands::keyspace::Footprint::of_engine(
+                    self.replica.machine().engine().latest(),
+                )
+                .ok(),
+                memory: Some(Arc::clone(self.states.memory())),
                 disk: self.states.disk(),
                 engine: self.states.stats(),
             };

@@ -9,6 +9,7 @@ use redis_replica::Answer;
 use replica::AdminCommand;
 use resp_server::Server;
 use rustix::process::{Resource, getrlimit};
+use storage::pool::MemoryPool;
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
@@ -70,7 +71,10 @@ impl Services {
 
     /// Serves `--addr`, and stores the default of `--advertise-addr` in `config`. Returns the
     /// addresses for the log.
-    pub(super) fn serve_redis(&mut self, config: &mut Config) -> Result<String, RunError> {
+    pub(super) fn serve_redis(
+        &mut self,
+        config: &mut Config,
+    ) -> Result<(String, Arc<MemoryPool>), RunError> {
         let mut options = config.clients.clone();
         let redis_bytes = options.client_memory_bytes() - tikv_memory_bytes(config);
         options.max_client_memory_mib = Some((redis_bytes >> 20) as u32);
@@ -80,6 +84,11 @@ impl Services {
             config.advertise_addr = server.tcp_addr().map(|addr| addr.to_string());
         }
 
+        // The engine may load its index before the service's task runs.
+        let settings = server.clients().settings();
+        settings.replicate();
+        let memory = Arc::clone(settings.memory());
+
         let addresses = server.addresses();
         self.tasks.spawn(redis::serve(
             server,
@@ -88,7 +97,7 @@ impl Services {
             config.election_timeout,
             Arc::clone(&self.stop_redis).notified_owned(),
         ));
-        Ok(addresses)
+        Ok((addresses, memory))
     }
 
     /// Hands over leadership, and then drains the Redis connections, so that their clients find the

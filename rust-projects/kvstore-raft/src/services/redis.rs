@@ -41,7 +41,6 @@ pub(crate) async fn serve(
     let clients = inbox
         .redis_clients()
         .get_or_init(|| Arc::clone(server.clients()));
-    clients.settings().replicate();
     clients.randomize_ids();
 
     let leaders = failover::announce_leaders(shared.clone(), clients);
@@ -172,37 +171,10 @@ mod tests {
         assert!(incoming.try_next().is_none());
     }
 
-    #[tokio::test(flavor = "multi_thread")]
-    async fn redis_command_returns_busy_when_the_queue_is_full() {
-        let clients = Limit {
-            count: 1,
-            bytes: 1 << 20,
-        };
-        let (inbox, incoming) = NodeHandle::with_limits(clients, clients);
-        let addr = start(inbox);
-        let mut first = TcpStream::connect(addr).await.unwrap();
-        first.write_all(b"SET first x\r\n").await.unwrap();
-        // Take the request in place of the node's thread, and do not answer it yet.
-        let next = || incoming.next(test_support::DEADLINE);
-        let Some(NodeRequest::Write(_, responder)) = tokio::task::block_in_place(next) else {
-            panic!("expected the first client's request");
-        };
-        let mut second = TcpStream::connect(addr).await.unwrap();
-        second.write_all(b"SET second x\r\n").await.unwrap();
-        let mut told = [0; 5];
-        second.read_exact(&mut told).await.unwrap();
-        assert_eq!(&told, b"-BUSY");
-        assert!(incoming.try_next().is_none());
-        responder.send(Answer::Replies(vec![Reply::OK]));
-        first.read_exact(&mut told).await.unwrap();
-        assert_eq!(&told, b"+OK\r\n");
-    }
-
     #[tokio::test]
-    async fn busy_node_runs_no_command_in_the_wrong_database() {
-        let full = Limit { count: 1, bytes: 1 };
-        let (inbox, _incoming) = NodeHandle::with_limits(full, full);
-        let _all = inbox.permit(1).await;
+    async fn stopped_node_runs_no_command_in_the_wrong_database() {
+        let (inbox, incoming) = NodeHandle::new();
+        drop(incoming);
         let addr = start(inbox);
         let mut client = TcpStream::connect(addr).await.unwrap();
         let pipeline = b"SELECT 1\r\nFLUSHDB\r\nQUIT\r\n";
@@ -210,6 +182,6 @@ mod tests {
         let mut replies = String::new();
         client.read_to_string(&mut replies).await.unwrap();
         let codes = replies.lines().filter_map(|line| line.split(' ').next());
-        assert_eq!(codes.collect::<Vec<_>>(), ["+OK", "-BUSY", "+OK"]);
+        assert_eq!(codes.collect::<Vec<_>>(), ["+OK", "-CLUSTERDOWN", "+OK"]);
     }
 }

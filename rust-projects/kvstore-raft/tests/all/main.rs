@@ -10,6 +10,7 @@ mod connections;
 mod cut_off;
 mod first_contact;
 mod logs;
+mod memory;
 mod operating;
 mod readme;
 mod scripts;

@@ -196,7 +196,7 @@ fn metrics_of_the_dashboard_and_the_alerts_exist() {
 
 #[test]
 fn metrics_show_the_memory_limit_and_rejected_writes() {
-    let cluster = start_cluster(1, "--max-memory=1mb");
+    let cluster = start_cluster(1, "--max-data-size=1mb");
     cluster.ask(1, &["PING"]);
     let metrics: std::net::SocketAddr = cluster.metrics_addr(1).parse().unwrap();
     monitoring::check_full_memory(cluster.port(1), metrics.port());

@@ -12,17 +12,25 @@
 //! write-ahead log (group commit), and all readers except [`Durability::latest`] see the state at
 //! the last fdatasync. A failed write or flush poisons the engine.
 //!
+//! Its memtables and its block cache stay within the size that [`FjallEngine::open`] gets, also
+//! during recovery and a checkpoint.
+//!
 //! # Limits
 //!
+//! - The memory limit does not cover the batch that is being written, the top-level index of each
+//!   table, and the memtables that were filled since the oldest open snapshot. Recovery needs the
+//!   memory of the previous process's memtables.
 //! - Puts are rejected while the disk is nearly full. If it fills up nevertheless, the engine is
 //!   poisoned; reads still work.
 //! - fjall may mistake corruption in its journal for the end of the journal, and then drops all
 //!   later batches. If they were flushed, opening fails with [`Error::LostWrites`].
-//! - A range deletion deletes each key on its own; [`Reader::approximate_size`] reads the whole
+//! - A range deletion deletes each key on its own, so a batch may delete only one key for each
+//!   KiB of memory; [`Reader::approximate_size`] reads the whole
 //!   range.
 //! - A scan reads all tombstones in its range. Only [`Reader::scan_keys`] of [`Durability::latest`]
 //!   skips those before its first key, if an earlier scan has read them.
 //! - A checkpoint exports a snapshot: it takes as long as writing all pairs again.
+//! - Opening rewrites a directory whose Bloom filters are not partitioned, in the same way.
 //! - The directory stays locked while a snapshot exists, because the snapshot keeps the files open.
 //!
 //! # How it works
@@ -34,23 +42,26 @@
 //!
 //! fjall does not accept empty keys, so each stored key is prefixed with a zero byte.
 
+mod files;
 mod flush_count;
 mod occupied;
 
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use bytes::Bytes;
-use fjall::{Database, Keyspace, KeyspaceCreateOptions, PersistMode, Readable};
+use fjall::{AbstractTree, Database, Keyspace, PersistMode, Readable};
 use storage::file::{DirLock, FileSystem, RealFs};
 use storage::flush::{Backend, Flusher, check_space};
 use storage::{
     Batch, Checkpoint, Direction, Durability, Engine, EngineKind, Entries, Error, Identity,
-    KeyRange, Keys, Limits, Op, Owner, Reader, Result, Seq, Snapshots, SyncPolicy, flatten,
+    KeyRange, Keys, Limits, Op, Owner, Reader, Result, Seq, Snapshots, SyncPolicy, flatten, pool,
     successor,
 };
 
+use crate::files::FILES;
 use crate::flush_count::FlushCount;
 use crate::occupied::{Occupied, Span};
 
@@ -58,13 +69,6 @@ const IDENTITY: Identity = Identity {
     owner: Owner::Engine(EngineKind::Fjall),
     format: 1,
 };
-
-/// The subdirectory with fjall's own files.
-const FILES: &str = "fjall";
-/// The name of [`FILES`] while fjall creates its files.
-const NEW_FILES: &str = "fjall.new";
-/// The name of the only keyspace.
-const KEYSPACE: &str = "default";
 
 /// The byte that prefixes every key.
 const KEY_TAG: u8 = 0;
@@ -74,13 +78,44 @@ const FLUSH_COUNT_KEY: [u8; 1] = [KEY_TAG + 1];
 /// The longest key in bytes: fjall stores lengths in 16 bits, and one byte is the prefix.
 const KEY_BYTES: usize = u16::MAX as usize - 1;
 
-/// Size of each batch that a checkpoint writes to the copy, in bytes of keys and values.
-const EXPORT_BYTES: usize = 1 << 20;
+/// Minimum of the memory that the engine uses, in bytes.
+const MIN_MEMORY_BYTES: u64 = 32 << 20;
+/// Maximum size of a memtable in bytes. fjall itself seals a larger one.
+const MAX_MEMTABLE_BYTES: u64 = 64 << 20;
+/// Maximum size of the block cache in bytes. The page cache serves the other blocks.
+const MAX_CACHE_BYTES: u64 = 1 << 30;
+/// Interval at which a stalled writer checks whether the sealed memtable is flushed.
+const STALL_INTERVAL: Duration = Duration::from_millis(1);
+
+/// The shares of the engine's memory, in bytes as fjall counts them.
+///
+/// Up to three memtables exist: the active one, a sealed one, and a flushed one that fjall has not
+/// freed yet. With small pairs, each takes 1.5 times its size. So the memtables take up to 45 % and
+/// the block cache 25 %; the rest is for compactions, [`Occupied`] and fragmentation.
+struct Memory {
+    memtable_bytes: u64,
+    cache_bytes: u64,
+    /// Maximum number of keys that the range deletions of a batch remove. Each takes a few hundred
+    /// bytes until the batch is flushed.
+    deleted_keys: usize,
+}
+
+impl Memory {
+    fn divide(bytes: u64) -> Self {
+        let bytes = bytes.max(MIN_MEMORY_BYTES);
+        Self {
+            memtable_bytes: MAX_MEMTABLE_BYTES.min(bytes / 10),
+            cache_bytes: MAX_CACHE_BYTES.min(bytes / 4),
+            deleted_keys: (bytes / 1024) as usize,
+        }
+    }
+}
 
 struct Store {
     keyspace: Keyspace,
     database: Database,
     dir: PathBuf,
+    memory: Memory,
     /// Describes the latest state, so a writer holds the lock until its batch is applied.
     occupied: Mutex<Occupied>,
     // Last field, so that fjall closes its files before the lock is released.
@@ -94,6 +129,42 @@ impl Store {
 
     fn occupied(&self) -> MutexGuard<'_, Occupied> {
         self.occupied.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Refuses a batch whose range deletions remove more keys than fit into memory.
+    fn check_ranges(&self, batch: &Batch, latest: &dyn Reader) -> Result<()> {
+        let ranges = batch.ops().iter().filter_map(|op| match op {
+            Op::DeleteRange { range } => Some(range),
+            Op::Put { .. } | Op::Delete { .. } => None,
+        });
+        let mut keys = ranges.flat_map(|range| latest.scan_keys(range, Direction::Forward));
+
+        let max = self.memory.deleted_keys;
+        match keys.nth(max) {
+            None => Ok(()),
+            Some(_) => Err(Error::Backend {
+                engine: EngineKind::Fjall,
+                message: format!(
+                    "the memory budget allows deleting {max} records at once; nothing was done: delete the keys in batches, with SCAN and DEL"
+                ),
+            }),
+        }
+    }
+
+    /// Seals the active memtable if it is full, but first waits until the previous one is flushed.
+    /// fjall's own limit is fixed when a keyspace is created, and it allows four sealed memtables.
+    fn make_room(&self) -> Result<()> {
+        if self.keyspace.tree.active_memtable().size() < self.memory.memtable_bytes {
+            return Ok(());
+        }
+
+        while self.keyspace.sealed_memtable_count() > 0 {
+            // This call fails if a failed flush has poisoned the database.
+            self.persist(PersistMode::Buffer)?;
+            std::thread::sleep(STALL_INTERVAL);
+        }
+        let sealed = self.keyspace.rotate_memtable();
+        sealed.map(drop).map_err(|error| self.fail("write", error))
     }
 
     fn apply(&self, batch: &Batch, latest: &View) -> Result<()> {
@@ -133,23 +204,17 @@ fn translate(op: &'static str, dir: &Path, error: fjall::Error) -> Error {
     }
 }
 
-/// Creates fjall's files in `dir` atomically. fjall cannot open files whose creation was
-/// interrupted.
-fn create_files(dir: &Path) -> Result<()> {
-    let new = dir.join(NEW_FILES);
-    if RealFs.exists(&new)? {
-        std::fs::remove_dir_all(&new).map_err(|source| Error::io("remove", &new, source))?;
+/// Calls `read`, and counts only the `len` of its result as memory of the current request. The
+/// blocks that it loads belong to the block cache.
+fn read_through_cache<T>(
+    read: impl FnOnce() -> Option<Result<T>>,
+    len: impl FnOnce(&T) -> usize,
+) -> Option<Result<T>> {
+    let found = pool::uncounted(read);
+    if let Some(Ok(item)) = &found {
+        pool::count_allocation(len(item) as i64 + pool::ROUNDING_BYTES);
     }
-    RealFs.create_dir_all(&new)?;
-
-    let created = Database::builder(&new).open().and_then(|database| {
-        database.keyspace(KEYSPACE, KeyspaceCreateOptions::default)?;
-        database.persist(PersistMode::SyncAll)
-    });
-    created.map_err(|error| translate("create", dir, error))?;
-
-    RealFs.rename(&new, &dir.join(FILES))?;
-    RealFs.sync_dir(dir)
+    found
 }
 
 fn tagged(key: &[u8]) -> Vec<u8> {
@@ -233,9 +298,12 @@ impl View {
     fn entries(&self, range: &KeyRange, direction: Direction) -> Entries<'static> {
         let store = Arc::clone(&self.store);
         let entries = self.guards(&tagged_span(range), direction);
-        Box::new(entries.map(move |guard| match guard.into_inner() {
+        let mut entries = entries.map(move |guard| match guard.into_inner() {
             Ok((key, value)) => Ok((untagged(&key), Bytes::copy_from_slice(&value))),
             Err(error) => Err(store.fail("read", error)),
+        });
+        Box::new(std::iter::from_fn(move || {
+            read_through_cache(|| entries.next(), |(key, value)| key.len() + value.len())
         }))
     }
 
@@ -246,9 +314,12 @@ impl View {
     fn keys_in(&self, span: &Span, direction: Direction) -> Keys<'static> {
         let store = Arc::clone(&self.store);
         let keys = self.guards(span, direction);
-        Box::new(keys.map(move |guard| match guard.key() {
+        let mut keys = keys.map(move |guard| match guard.key() {
             Ok(key) => Ok(untagged(&key)),
             Err(error) => Err(store.fail("read", error)),
+        });
+        Box::new(std::iter::from_fn(move || {
+            read_through_cache(|| keys.next(), Bytes::len)
         }))
     }
 }
@@ -258,9 +329,14 @@ impl Reader for View {
         if key.len() > KEY_BYTES {
             return Ok(None);
         }
-        let value = self.snapshot.get(&self.store.keyspace, tagged(key));
-        let value = value.map_err(|error| self.store.fail("read", error))?;
-        Ok(value.map(|value| Bytes::copy_from_slice(&value)))
+        let read = || {
+            let value = self.snapshot.get(&self.store.keyspace, tagged(key));
+            let value = value
+                .map_err(|error| self.store.fail("read", error))
+                .transpose()?;
+            Some(value.map(|value| Bytes::copy_from_slice(&value)))
+        };
+        read_through_cache(read, Bytes::len).transpose()
     }
 
     fn multi_get(&self, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>> {
@@ -342,13 +418,14 @@ pub struct FjallEngine {
 }
 
 impl FjallEngine {
-    /// Opens or creates the data directory `dir`.
+    /// Opens or creates the data directory `dir`. The engine stays within `memory_bytes`, but may
+    /// always use 32 MiB.
     ///
     /// # Errors
     /// [`Error::Locked`], [`Error::WrongEngine`] and [`Error::NewerFormat`] when this engine cannot
     /// open the directory; [`Error::LostWrites`]; [`Error::Io`] and [`Error::Backend`] from
     /// fjall.
-    pub fn open(dir: &Path, policy: SyncPolicy) -> Result<Self> {
+    pub fn open(dir: &Path, policy: SyncPolicy, memory_bytes: u64) -> Result<Self> {
         RealFs.create_dir_all(dir)?;
         let lock = RealFs.lock_dir(dir)?;
 
@@ -358,23 +435,13 @@ impl FjallEngine {
         }
         IDENTITY.claim(&RealFs, dir)?;
 
-        if !RealFs.exists(&dir.join(FILES))? {
-            create_files(dir)?;
-        }
-        Self::open_files(dir, policy, lock)
-    }
-
-    /// Opens or creates fjall's own files, without checking the identity of the directory.
-    fn open_files(dir: &Path, policy: SyncPolicy, lock: Box<dyn DirLock>) -> Result<Self> {
-        let fail = |error| translate("open", dir, error);
-        // fjall would create a directory that other users can read.
-        RealFs.create_dir_all(&dir.join(FILES))?;
-        let database = Database::builder(dir.join(FILES)).open().map_err(fail)?;
-        let options = KeyspaceCreateOptions::default;
+        let memory = Memory::divide(memory_bytes);
+        let (database, keyspace) = files::open(dir, memory.cache_bytes)?;
         let store = Arc::new(Store {
-            keyspace: database.keyspace(KEYSPACE, options).map_err(fail)?,
+            keyspace,
             database,
             dir: dir.to_owned(),
+            memory,
             occupied: Mutex::new(Occupied::new(tagged_span(&KeyRange::all()))),
             _lock: lock,
         });
@@ -383,7 +450,8 @@ impl FjallEngine {
         // it.
         store.persist(PersistMode::SyncAll)?;
 
-        let count = store.keyspace.get(FLUSH_COUNT_KEY).map_err(fail)?;
+        let count = store.keyspace.get(FLUSH_COUNT_KEY);
+        let count = count.map_err(|error| store.fail("open", error))?;
         let journal = Journal {
             store: Arc::clone(&store),
             policy,
@@ -430,6 +498,7 @@ impl Engine for FjallEngine {
     fn limits(&self) -> Limits {
         Limits {
             key_bytes: KEY_BYTES,
+            batch_keys: self.latest.store.memory.deleted_keys,
             ..Limits::default()
         }
     }
@@ -459,8 +528,11 @@ impl Durability for FjallEngine {
 
         let store = &self.latest.store;
         check_space(&RealFs, &store.dir, batch)?;
-        self.flusher
-            .apply(|| store.apply(batch, &View::latest(store)))
+        store.check_ranges(batch, &self.latest)?;
+        self.flusher.apply(|| {
+            store.make_room()?;
+            store.apply(batch, &View::latest(store))
+        })
     }
 
     fn latest(&self) -> &dyn Reader {
@@ -500,23 +572,10 @@ impl Checkpoint for FjallEngine {
             return Err(fail(std::io::ErrorKind::DirectoryNotEmpty.into()));
         }
 
-        let view = View::latest(&self.latest.store);
-        let copy = Self::open_files(dir, SyncPolicy::Never, RealFs.lock_dir(dir)?)?;
-
-        let mut batch = Batch::new();
-        let mut bytes = 0;
-        for pair in view.entries(&KeyRange::all(), Direction::Forward) {
-            let (key, value) = pair?;
-            bytes += key.len() + value.len();
-            batch.push(Op::Put { key, value });
-            if bytes >= EXPORT_BYTES {
-                copy.write(&batch)?;
-                batch.clear();
-                bytes = 0;
-            }
-        }
-        copy.write(&batch)?;
-        copy.sync()?;
+        let _lock = RealFs.lock_dir(dir)?;
+        let store = &self.latest.store;
+        files::write_new(dir, files::pairs(&store.database, &store.keyspace))?;
+        files::install_new(dir)?;
 
         // Write the identity file last: an interrupted copy has none, so the engine refuses to open
         // the copy.
@@ -526,12 +585,15 @@ impl Checkpoint for FjallEngine {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+    use std::sync::Weak;
+
     use super::*;
 
     #[test]
     fn fjall_accepts_range_bounds_longer_than_a_key() {
         let dir = tempfile::tempdir().unwrap();
-        let engine = FjallEngine::open(dir.path(), SyncPolicy::Never).unwrap();
+        let engine = FjallEngine::open(dir.path(), SyncPolicy::Never, 0).unwrap();
         let key = |len| Bytes::from(vec![b'k'; len]);
         let stored = [key(KEY_BYTES - 1), key(KEY_BYTES), Bytes::from("z")];
         stored.iter().for_each(|key| engine.put(key, b"").unwrap());
@@ -553,13 +615,57 @@ mod tests {
     }
 
     #[test]
+    fn range_deletion_that_exceeds_the_memory_is_refused() {
+        let dir = tempfile::tempdir().unwrap();
+        let engine = FjallEngine::open(dir.path(), SyncPolicy::Never, 0).unwrap();
+        let mut batch = Batch::new();
+        for key in 0..=engine.limits().batch_keys {
+            batch.put(key.to_be_bytes().to_vec(), "");
+        }
+        engine.write(&batch).unwrap();
+
+        let flush = || engine.write(Batch::new().delete_range(KeyRange::all()));
+        assert!(flush().unwrap_err().to_string().contains("SCAN and DEL"));
+
+        engine.write(Batch::new().delete(vec![0; 8])).unwrap();
+        flush().unwrap();
+        assert_eq!(engine.count_keys(&KeyRange::all()).unwrap(), 0);
+    }
+
+    #[test]
+    fn memtables_are_bounded_during_export_and_recovery() {
+        let dir = tempfile::tempdir().unwrap();
+        let open = || FjallEngine::open(dir.path(), SyncPolicy::Never, MIN_MEMORY_BYTES).unwrap();
+        let engine = open();
+        engine.put(b"exported", b"").unwrap();
+        let store = &engine.latest.store;
+        let export = files::pairs(&store.database, &store.keyspace);
+
+        // The writes are three times the memory, so the export must not keep their memtables.
+        let mut memtables = BTreeMap::new();
+        for key in 0..1500_u32 {
+            engine.put(&key.to_be_bytes(), &vec![0; 64 << 10]).unwrap();
+            let active = store.keyspace.tree.active_memtable();
+            memtables.insert(active.id(), Arc::downgrade(&active));
+            let live = memtables.values().filter_map(Weak::upgrade);
+            assert!(live.map(|memtable| memtable.size()).sum::<u64>() < MIN_MEMORY_BYTES);
+        }
+        assert_eq!(export.flatten().count(), 1);
+
+        drop(engine);
+        let engine = open();
+        assert!(engine.latest.store.database.write_buffer_size() < MIN_MEMORY_BYTES / 4);
+        assert_eq!(engine.count_keys(&KeyRange::all()).unwrap(), 1501);
+    }
+
+    #[test]
     fn fjall_opens_after_an_interrupted_first_start() {
         let dir = tempfile::tempdir().unwrap();
         IDENTITY.claim(&RealFs, dir.path()).unwrap();
-        let new = dir.path().join(NEW_FILES);
+        let new = dir.path().join(files::NEW_FILES);
         std::fs::create_dir(&new).unwrap();
         std::fs::write(new.join("0.jnl"), "").unwrap();
-        let engine = FjallEngine::open(dir.path(), SyncPolicy::Always).unwrap();
+        let engine = FjallEngine::open(dir.path(), SyncPolicy::Always, 0).unwrap();
         engine.put(b"key", b"value").unwrap();
         assert!(!new.exists());
     }
@@ -568,11 +674,11 @@ mod tests {
     fn fjall_checkpoint_without_identity_file_is_refused() {
         let dir = tempfile::tempdir().unwrap();
         let target = tempfile::tempdir().unwrap();
-        let engine = FjallEngine::open(dir.path(), SyncPolicy::Always).unwrap();
+        let engine = FjallEngine::open(dir.path(), SyncPolicy::Always, 0).unwrap();
         engine.put(b"key", b"value").unwrap();
         engine.checkpoint(target.path()).unwrap();
         std::fs::remove_file(Identity::path(target.path())).unwrap();
-        let error = FjallEngine::open(target.path(), SyncPolicy::Always)
+        let error = FjallEngine::open(target.path(), SyncPolicy::Always, 0)
             .err()
             .unwrap();
         assert!(matches!(error, Error::Corrupt { .. }), "{error}");

@@ -100,7 +100,13 @@ impl EngineInner {
             WriteInput::Put { key, value } => step.put(key, value),
             WriteInput::Batch(batch) => step.batch(batch),
         }
-        let ApplyStep { writer, frame, .. } = step;
+        let ApplyStep {
+            writer,
+            frame,
+            cursor,
+            ..
+        } = step;
+        let changed_keys = cursor.finish();
         if frame.count() == 0 {
             // Deletions of absent keys change nothing and need no record.
             return seq - 1;
@@ -126,6 +132,8 @@ impl EngineInner {
         self.ring.put(Arc::clone(&frame));
         writer.pending.push(LogTask::Frame(frame));
         self.applied.store(seq, Ordering::Release);
+
+        self.limit_index(writer, changed_keys);
         seq
     }
 
@@ -152,11 +160,7 @@ impl EngineInner {
         superseded: Option<Version>,
         version: Version,
     ) {
-        // Update the estimate of the index's memory. A superseded put still counts, as stale: it is
-        // loaded from its hint file at the next start.
-        let was_put = superseded.is_some_and(|old| old.is_put());
         writer.key_memory.change(key, superseded, Some(version));
-        writer.key_memory.add_stale(key, was_put.into());
 
         // The previous record is garbage now.
         if let Some(old) = superseded {
@@ -164,6 +168,7 @@ impl EngineInner {
         }
 
         // Only the writer changes this counter, so it needs no atomic addition, which is slow.
+        let was_put = superseded.is_some_and(|old| old.is_put());
         let keys = self.counters.keys.load(Ordering::Relaxed);
         let keys = keys + u64::from(version.is_put()) - u64::from(was_put);
         self.counters.keys.store(keys, Ordering::Relaxed);

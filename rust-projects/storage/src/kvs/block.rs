@@ -7,6 +7,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use arc_swap::ArcSwapOption;
 use bytes::Bytes;
 
+use crate::pool::{MemoryPool, Part, Reservation, block_bytes};
+
 /// Size of a block in bytes: the unit in which the cache reads and evicts; the page size of most
 /// systems.
 pub(super) const BLOCK: usize = 4096;
@@ -69,19 +71,32 @@ pub(super) struct Blocks {
     pub(super) long_values: Box<[ArcSwapOption<LongValue>]>,
     /// For each slot of `long_values`, whether its value was ever read.
     pub(super) were_read: Box<[AtomicBool]>,
+    /// The memory of these tables.
+    memory: Reservation,
 }
 
 impl Blocks {
     /// Creates empty tables for a file of `bytes` bytes.
-    pub(super) fn new(bytes: u64) -> Self {
+    pub(super) fn new(bytes: u64, pool: &Arc<MemoryPool>) -> Self {
         let indexes = |unit: usize| 0..bytes.div_ceil(unit as u64);
-        Self {
+        let blocks = Self {
             slots: indexes(BLOCK).map(|_| ArcSwapOption::empty()).collect(),
             long_values: indexes(LONG_VALUE_BYTES)
                 .map(|_| ArcSwapOption::empty())
                 .collect(),
             were_read: indexes(LONG_VALUE_BYTES).map(|_| false.into()).collect(),
-        }
+            memory: pool.reserve(Part::Cache),
+        };
+
+        let sizes = [
+            size_of::<Self>(),
+            size_of_val(&*blocks.slots),
+            size_of_val(&*blocks.long_values),
+            size_of_val(&*blocks.were_read),
+        ];
+        let bytes: usize = sizes.into_iter().map(block_bytes).sum();
+        blocks.memory.resize(bytes as u64);
+        blocks
     }
 }
 

@@ -16,13 +16,15 @@
 //!   enters its table.
 //! - Cached bytes are never out of date: a segment only grows, so written bytes do not change. If a
 //!   cached block ends too early for a reader, the reader loads the block again.
-//! - The cache takes no more memory than the budget, apart from the parts that readers are using at
+//! - The cache takes no more memory than its budget, apart from the parts that readers are using at
 //!   the moment. When compaction removes a segment, its parts are freed.
+//! - The cache yields its memory, including the tables, when another part of its
+//!   [pool](crate::pool) needs it.
 //!
 //! # Limits
 //!
-//! - The tables do not count towards the budget: 12 bytes for each 4 KiB of a segment that was used
-//!   through the cache, 0.3 %.
+//! - The tables count towards the pool, but not towards the budget: 12 bytes for each 4 KiB of a
+//!   segment that was used through the cache, 0.3 %.
 //! - Reads of whole segments are not cached: compaction, recovery, verification. A long scan adds
 //!   only its beginning: see [`Allowance`].
 //! - The parts of a removed segment count towards the budget until the hand of CLOCK reaches them.
@@ -41,6 +43,7 @@ use super::index::{ValueLocation, Version};
 use super::segment::{Segment, SegmentSet, record_value, value_matches};
 use crate::Result;
 use crate::mutex::lock;
+use crate::pool::{MemoryPool, Part, uncounted};
 
 /// Maximum number of blocks that a value below [`LONG_VALUE_BYTES`] and its checksum can touch.
 const MAX_SPANNED_BLOCKS: usize = LONG_VALUE_BYTES / BLOCK + 2;
@@ -128,18 +131,38 @@ pub(super) struct Cache {
     max_write_bytes: usize,
     /// Slots are filled and emptied only under this lock, so it lists each full one exactly once.
     eviction: Mutex<Eviction>,
+    pool: Arc<MemoryPool>,
 }
 
 impl Cache {
     /// Creates a cache that takes at most `bytes` of memory. It stays empty if `bytes` is too
     /// little for one block.
-    pub(super) fn new(bytes: usize) -> Self {
-        let eviction = Eviction::new(bytes);
+    pub(super) fn new(bytes: usize, pool: &Arc<MemoryPool>) -> Self {
+        let eviction = Eviction::new(bytes, pool.reserve(Part::Cache));
         Self {
             is_enabled: bytes >= BLOCK_COST,
             max_write_bytes: eviction.max_written_blocks() / 8 * BLOCK,
             eviction: Mutex::new(eviction),
+            pool: Arc::clone(pool),
         }
+    }
+
+    /// Evicts all blocks and values that were read. The allocator can reuse their memory for other
+    /// purposes only if whole pages are free, so evicting some of them would not help.
+    pub(super) fn clear(&self) {
+        lock(&self.eviction).clear();
+    }
+
+    /// Returns the tables of `segment`, and creates them if necessary. The caller must not hold the
+    /// lock of `eviction`.
+    #[inline]
+    fn tables<'a>(&self, segment: &'a Segment) -> &'a Arc<Blocks> {
+        segment.blocks.get_or_init(|| {
+            let bytes = segment.capacity.max(segment.size());
+            let blocks = uncounted(|| Arc::new(Blocks::new(bytes, &self.pool)));
+            self.pool.shrink_caches();
+            blocks
+        })
     }
 
     /// Returns the value of `version`, which is in `segment`, after verifying its checksum.
@@ -172,12 +195,12 @@ impl Cache {
         }
 
         let bytes = stored_bytes(version);
-        let mut value = value_in_blocks(segment.blocks(), key, bytes.clone(), Access::Repeated);
+        let mut value = value_in_blocks(self.tables(segment), key, bytes.clone(), Access::Repeated);
         if value.is_none()
             && !allowance.is_spent()
-            && self.load_blocks(segment, bytes.clone(), allowance)?
+            && uncounted(|| self.load_blocks(segment, bytes.clone(), allowance))?
         {
-            value = value_in_blocks(segment.blocks(), key, bytes, Access::First);
+            value = value_in_blocks(self.tables(segment), key, bytes, Access::First);
         }
 
         // After a wrong checksum, the file shows whether it or the memory is damaged.
@@ -191,7 +214,7 @@ impl Cache {
             return;
         }
 
-        let blocks = segment.blocks();
+        let blocks = self.tables(segment);
         let mut eviction = lock(&self.eviction);
         let mut offset = offset as usize;
         while !bytes.is_empty() {
@@ -226,7 +249,7 @@ impl Cache {
         bytes: Range<usize>,
         allowance: &Allowance,
     ) -> Result<bool> {
-        let blocks = segment.blocks();
+        let blocks = self.tables(segment);
         let is_missing = |&index: &usize| {
             let needed_len = BLOCK.min(bytes.end - index * BLOCK);
             let block = blocks.slots.get(index).map(arc_swap::ArcSwapAny::load);
@@ -274,7 +297,7 @@ impl Cache {
         version: &Version,
         allowance: &Allowance,
     ) -> Result<Bytes> {
-        let blocks = segment.blocks();
+        let blocks = self.tables(segment);
         let index = version.offset as usize / LONG_VALUE_BYTES;
         let Some(slot) = blocks.long_values.get(index) else {
             return segment.read_value(key, version);
@@ -293,7 +316,11 @@ impl Cache {
         // Many long values, such as the data of jobs, are read only once. Keeping one would take
         // fresh memory, which costs more time than the read itself.
         let was_read = blocks.were_read[index].swap(true, Ordering::Relaxed);
-        if !was_read || !allowance.spend(bytes.len()) {
+
+        // The value stays counted as memory of the request that has read it, so a large request
+        // must not add many.
+        let is_request_large = self.pool.used(Part::Requests) > 0;
+        if !was_read || is_request_large || !allowance.spend(bytes.len()) {
             return Ok(bytes);
         }
 
@@ -426,8 +453,16 @@ mod tests {
     }
 
     fn full_slots(segment: &Segment) -> usize {
-        let slots = segment.blocks().slots.iter();
+        let slots = segment
+            .blocks
+            .get()
+            .into_iter()
+            .flat_map(|blocks| &blocks.slots);
         slots.filter(|slot| slot.load().is_some()).count()
+    }
+
+    fn cache_of(bytes: usize) -> Cache {
+        Cache::new(bytes, &Arc::default())
     }
 
     fn entries(cache: &Cache) -> usize {
@@ -438,7 +473,7 @@ mod tests {
     fn cached_block_serves_all_its_values_after_one_read() {
         let (fs, reads) = disk();
         let segment = segment(&fs, 1);
-        let cache = Cache::new(1 << 20);
+        let cache = cache_of(1 << 20);
         let values: Vec<_> = (0..30).map(|mark| append(&segment, mark, 100)).collect();
         for value in values.iter().chain(&values) {
             check(&cache, &segment, value);
@@ -451,7 +486,7 @@ mod tests {
     fn short_value_is_cached_at_once_and_long_one_when_read_again() {
         let (fs, reads) = disk();
         let segment = segment(&fs, 1);
-        let cache = Cache::new(1 << 20);
+        let cache = cache_of(1 << 20);
 
         let longest_short = LONG_VALUE_BYTES - 1;
         let lens = [
@@ -477,13 +512,13 @@ mod tests {
     fn long_values_stay_within_the_budget() {
         let (fs, _) = disk();
         let segment = segment(&fs, 1);
-        let cache = Cache::new(25_000);
+        let cache = cache_of(25_000);
 
         let values = [10_000, 10_000, 10_000, 30_000].map(|len| append(&segment, 1, len));
         check(&cache, &segment, &values[0]);
         for value in values.iter().cycle().take(10 * MISSES_PER_ADMISSION) {
             check(&cache, &segment, value);
-            let slots = segment.blocks().long_values.iter();
+            let slots = segment.blocks.get().unwrap().long_values.iter();
             let cached = slots.filter_map(|slot| Some(slot.load_full()?.bytes.len()));
             assert!((1..=25_000).contains(&cached.sum::<usize>()));
         }
@@ -493,7 +528,7 @@ mod tests {
     fn long_scan_adds_only_its_beginning() {
         let (fs, _) = disk();
         let segment = segment(&fs, 1);
-        let cache = Cache::new(1 << 20);
+        let cache = cache_of(1 << 20);
         let mut values = spread(&segment, 10);
         values.push(append(&segment, 10, LONG_VALUE_BYTES));
 
@@ -533,7 +568,7 @@ mod tests {
     fn last_block_of_a_growing_segment_is_read_again() {
         let (fs, reads) = disk();
         let segment = segment(&fs, 1);
-        let cache = Cache::new(1 << 20);
+        let cache = cache_of(1 << 20);
         let mut values = Vec::new();
         for mark in 0..3 {
             values.push(append(&segment, mark, 100));
@@ -551,14 +586,14 @@ mod tests {
     }
 
     fn is_cached(segment: &Segment, index: usize) -> bool {
-        segment.blocks().slots[index].load().is_some()
+        segment.blocks.get().unwrap().slots[index].load().is_some()
     }
 
     #[test]
     fn cache_stays_within_its_budget_and_keeps_used_blocks() {
         let (fs, _) = disk();
         let segment = segment(&fs, 1);
-        let cache = Cache::new(3 * BLOCK_COST + BLOCK_COST / 2);
+        let cache = cache_of(3 * BLOCK_COST + BLOCK_COST / 2);
         let values = spread(&segment, 100);
 
         for value in &values {
@@ -576,7 +611,7 @@ mod tests {
     fn cache_eviction_skips_a_limited_number_of_used_blocks() {
         let (fs, _) = disk();
         let segment = segment(&fs, 1);
-        let cache = Cache::new(2 * MAX_SPARED * BLOCK_COST);
+        let cache = cache_of(2 * MAX_SPARED * BLOCK_COST);
         let capacity = 2 * MAX_SPARED - lock(&cache.eviction).max_written_blocks();
 
         let values = spread(&segment, capacity as u8 + 1);
@@ -595,11 +630,11 @@ mod tests {
         let (fs, _) = disk();
         let old = segment(&fs, 1);
         let new = segment(&fs, 2);
-        let cache = Cache::new(4 * BLOCK_COST);
+        let cache = cache_of(4 * BLOCK_COST);
         spread(&old, 4)
             .iter()
             .for_each(|value| check(&cache, &old, value));
-        let block = Arc::downgrade(&old.blocks().slots[2].load_full().unwrap());
+        let block = Arc::downgrade(&old.blocks.get().unwrap().slots[2].load_full().unwrap());
         drop(old);
         assert!(block.upgrade().is_none());
         spread(&new, 4)
@@ -612,7 +647,7 @@ mod tests {
     fn cache_without_a_budget_reads_from_the_file() {
         let (fs, reads) = disk();
         let segment = segment(&fs, 1);
-        let cache = Cache::new(BLOCK_COST - 1);
+        let cache = cache_of(BLOCK_COST - 1);
         let value = append(&segment, 1, 100);
         check(&cache, &segment, &value);
         check(&cache, &segment, &value);
@@ -624,7 +659,7 @@ mod tests {
     fn failed_read_is_an_error_and_caches_nothing() {
         let (fs, reads) = disk();
         let segment = segment(&fs, 1);
-        let cache = Cache::new(1 << 20);
+        let cache = cache_of(1 << 20);
         let values = spread(&segment, 1);
         fs.fail_nth(1, Fault::Io, is_read);
         let failed = read(&cache, &segment, &values[0].0);
@@ -639,7 +674,7 @@ mod tests {
     fn cached_value_with_wrong_checksum_is_read_from_its_file() {
         let (fs, _) = disk();
         let segment = segment(&fs, 1);
-        let cache = Cache::new(1 << 20);
+        let cache = cache_of(1 << 20);
         let damaged = append(&segment, 1, 100);
         let other = append(&segment, 2, 100);
         let flip = || fs.flip_bit(&segment.path, u64::from(damaged.0.offset), 3);
@@ -658,7 +693,7 @@ mod tests {
     fn reading_at_a_location_verifies_the_key_and_the_checksum() {
         let (fs, _) = disk();
         let segment = segment(&fs, 1);
-        let cache = Cache::new(1 << 20);
+        let cache = cache_of(1 << 20);
         let locate = |(version, value): &(Version, Vec<u8>)| ValueLocation {
             segment: 1,
             offset: version.offset,
@@ -691,7 +726,7 @@ mod tests {
     fn block_is_cached_once_if_several_threads_load_it() {
         let (fs, _) = disk();
         let segment = segment(&fs, 1);
-        let cache = Cache::new(5 * BLOCK_COST);
+        let cache = cache_of(5 * BLOCK_COST);
         let values = spread(&segment, 12);
         thread::scope(|scope| {
             for seed in 0..4 {

@@ -183,6 +183,7 @@ impl EngineInner {
             for item in slice {
                 self.apply_clearing(&mut writer, &mut cursor, &item.key);
             }
+            self.limit_index(&mut writer, cursor.finish());
             parking_lot::MutexGuard::unlock_fair(writer);
         }
         false

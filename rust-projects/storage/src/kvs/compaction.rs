@@ -186,36 +186,20 @@ impl EngineInner {
         !self.reserve.is_held() || available < garbage.max(4 * self.options.segment_bytes)
     }
 
-    /// If deleted keys take too much memory, or if stale records would do so at the next open,
-    /// returns the share of garbage in percent from which a segment is compacted. The more
-    /// memory they take, the lower is the share.
-    fn least_garbage_for_memory(&self) -> Option<u64> {
-        let memory = self.writer.lock().key_memory;
-        let least = |bytes: u64, allowed: u64| {
-            (bytes > allowed).then(|| (LEAST_GARBAGE * allowed).div_ceil(bytes))
-        };
-
-        let unused = self.options.index_bytes.saturating_sub(memory.live);
-        let segment_bytes = self.options.segment_bytes;
-        let deleted = least(
-            memory.deleted,
-            memory.live.min(unused).max(segment_bytes / 2),
-        );
-        let stale = least(memory.stale, memory.live.max(segment_bytes * 2));
-        deleted.into_iter().chain(stale).min()
-    }
-
     /// Ends the active segment before it is full, so that compaction can free its garbage. Does so
-    /// only if disk space is scarce, or if the engine is idle and this garbage is larger than
+    /// only if disk space or memory is scarce, or if the engine is idle and this garbage is larger than
     /// all live data.
     pub(super) fn end_wasteful_segment(&self, activity: Activity) -> Result<()> {
         let (active, _) = self.active_end();
         let garbage = active.garbage();
+        let memory = self.writer.lock().key_memory;
         let is_wasteful = if garbage >= FULL_DISK_ACTIVE_GARBAGE && self.is_disk_full() {
             true
         } else if self.is_space_scarce() {
             active.garbage_percent() >= SCARCE_SPACE_GARBAGE
                 && garbage > self.options.segment_bytes / SMALL_DIVISOR
+        } else if self.are_deleted_keys_in_the_way(memory) {
+            garbage > LEAST_ACTIVE_GARBAGE
         } else {
             activity == Activity::Idle
                 && garbage > LEAST_ACTIVE_GARBAGE.max(self.segments.sum(Segment::live_bytes))
@@ -248,7 +232,7 @@ impl EngineInner {
         let is_scarce = self.is_space_scarce();
         if activity == Activity::Busy
             && !is_scarce
-            && self.least_garbage_for_memory().is_none()
+            && self.least_garbage_for_memory(LEAST_GARBAGE).is_none()
             && let Some(newest) = sealed.iter().rposition(|segment| segment::is_log(segment))
         {
             sealed.remove(newest);
@@ -262,7 +246,7 @@ impl EngineInner {
         let is_full = self.is_disk_full();
         let is_wasteful = |segment: &Segment| {
             segment.live_bytes() == 0
-                || least.is_some_and(|least| segment.garbage_percent() >= least)
+                || least.is_some_and(|least| segment.has_garbage(least))
                 || (is_full && segment.garbage() >= FULL_DISK_GARBAGE)
         };
 
@@ -311,7 +295,7 @@ impl EngineInner {
     /// enough space. Returns `None` if the garbage in the `sealed` segments does no harm yet.
     fn least_garbage(&self, sealed: &[&Arc<Segment>]) -> Option<u64> {
         // This share is never above the usual one.
-        if let Some(least) = self.least_garbage_for_memory() {
+        if let Some(least) = self.least_garbage_for_memory(LEAST_GARBAGE) {
             return Some(least);
         }
 
@@ -484,7 +468,6 @@ impl EngineInner {
     /// reader can see.
     fn settle(&self, stale: &KeyList<()>) {
         self.change_in_slices(stale, |writer, key, ()| {
-            writer.key_memory.remove_stale(key);
             if let Some((0, newest)) = self.index.forget_stale(key)
                 && !newest.is_put()
             {
@@ -510,6 +493,7 @@ impl EngineInner {
             for (key, value) in slice {
                 change(&mut writer, key, value);
             }
+            self.limit_index(&mut writer, SLICE);
             MutexGuard::unlock_fair(writer);
         }
     }

@@ -9,6 +9,7 @@ use std::collections::VecDeque;
 use std::sync::Weak;
 
 use super::block::{BLOCK, Block, Blocks};
+use crate::pool::{Reservation, block_bytes};
 
 /// Memory that a cached block takes, in bytes: the block, the counters of its `Arc`, and its entry.
 pub(super) const BLOCK_COST: usize =
@@ -44,6 +45,9 @@ pub(super) struct Eviction {
     read: VecDeque<Entry>,
     read_bytes: usize,
     max_read_bytes: usize,
+    /// The peak of `read_bytes` since the cache was last empty. Evicted blocks leave holes that
+    /// only other blocks can fill.
+    memory: Reservation,
     /// The written blocks, the oldest first.
     written: VecDeque<Entry>,
     max_written_blocks: usize,
@@ -52,12 +56,13 @@ pub(super) struct Eviction {
 
 impl Eviction {
     /// Creates the list for a cache of `bytes` bytes.
-    pub(super) fn new(bytes: usize) -> Self {
+    pub(super) fn new(bytes: usize, memory: Reservation) -> Self {
         let max_written_blocks = (bytes / WRITTEN_DIVISOR).min(MAX_WRITTEN_BYTES) / BLOCK_COST;
         Self {
             read: VecDeque::new(),
             read_bytes: 0,
             max_read_bytes: bytes - max_written_blocks * BLOCK_COST,
+            memory,
             written: VecDeque::new(),
             max_written_blocks,
             misses: 0,
@@ -78,17 +83,34 @@ impl Eviction {
         }
 
         self.misses += 1;
-        let has_room = self.read_bytes + bytes <= self.max_read_bytes;
+        let capacity = self.capacity();
+        let has_room = self.read_bytes + bytes <= capacity;
         let is_chosen = self.misses.is_multiple_of(MISSES_PER_ADMISSION);
-        has_room || (is_chosen && bytes <= self.max_read_bytes)
+        has_room || (is_chosen && bytes <= capacity)
+    }
+
+    /// Returns the number of bytes that blocks and values from files may take now. The cache grows
+    /// into half of the free memory, so that it seldom has to yield.
+    fn capacity(&self) -> usize {
+        let reserved = self.memory.bytes();
+        let half = reserved.midpoint(self.memory.pool().free());
+        half.max(reserved).min(self.max_read_bytes as u64) as usize
+    }
+
+    /// Evicts all that was read.
+    pub(super) fn clear(&mut self) {
+        std::mem::take(&mut self.read).iter().for_each(Entry::evict);
+        self.read_bytes = 0;
+        self.memory.resize(0);
     }
 
     /// Adds a block or a value that was read, and evicts others to make room for it.
     pub(super) fn add_read(&mut self, entry: Entry) {
         self.read_bytes += entry.cost();
 
+        let capacity = self.capacity();
         let mut spared = 0;
-        while self.read_bytes > self.max_read_bytes
+        while self.read_bytes > capacity
             && let Some(oldest) = self.read.pop_front()
         {
             if spared < MAX_SPARED && oldest.was_used() {
@@ -100,6 +122,10 @@ impl Eviction {
             }
         }
         self.read.push_back(entry);
+
+        if self.read_bytes as u64 > self.memory.bytes() {
+            self.memory.resize(self.read_bytes as u64);
+        }
     }
 
     /// Adds a block that was written, and evicts the oldest one if there are too many.
@@ -123,7 +149,7 @@ impl Entry {
     fn cost(&self) -> usize {
         match self.slot {
             Slot::Block { .. } => BLOCK_COST,
-            Slot::LongValue { len, .. } => len as usize,
+            Slot::LongValue { len, .. } => block_bytes(len as usize),
         }
     }
 

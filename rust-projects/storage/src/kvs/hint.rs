@@ -208,8 +208,9 @@ impl HintHead {
 #[derive(Debug)]
 pub(super) struct Hint {
     bytes: Vec<u8>,
-    segment: u32,
-    records: u32,
+    pub(super) segment: u32,
+    /// Number of records that set or delete one key.
+    pub(super) records: u32,
     /// Offset of the first record in `bytes`.
     start: usize,
     pub(super) ranges: Vec<HintRange>,
@@ -257,58 +258,47 @@ impl Hint {
     }
 
     /// Returns the records that set or delete one key, sorted by key, sequence number and offset.
-    pub(super) fn records(&self) -> HintRecords<'_> {
-        let cursor = Cursor {
-            bytes: &self.bytes,
-            position: self.start,
-        };
-        HintRecords {
-            cursor,
-            segment: self.segment,
-            left: self.records,
-        }
+    pub(super) fn records(&self) -> impl Iterator<Item = HintRecord<'_>> {
+        let (_, bytes) = self.record_bytes();
+        let mut cursor = Cursor { bytes, position: 0 };
+        (0..self.records).map_while(move |_| decode_record(&mut cursor, self.segment))
+    }
+
+    /// Returns the encoded [records](Self::records), and their offset in the file.
+    pub(super) fn record_bytes(&self) -> (usize, &[u8]) {
+        let end = self.bytes.len() - size_of::<u32>();
+        (self.start, &self.bytes[self.start..end])
+    }
+
+    /// Writes the hint file of the sealed `segment`.
+    pub(super) fn store(&self, files: &dyn FileSystem, segment: &Segment) -> Result<()> {
+        store_hint(files, segment, &self.bytes)
     }
 }
 
-#[derive(Debug)]
-pub(super) struct HintRecords<'a> {
-    cursor: Cursor<'a>,
-    segment: u32,
-    left: u32,
-}
-
-impl<'a> HintRecords<'a> {
-    fn decode(&mut self) -> Option<HintRecord<'a>> {
-        let tag = self.cursor.byte()?;
-        let seq = self.cursor.varint()?;
-        let offset = u32::try_from(self.cursor.varint()?).ok()?;
-        let version = match tag {
-            PUT => {
-                let len = u32::try_from(self.cursor.varint()?).ok()?;
-                // The two largest lengths mark deletions in the index, so no value can have them.
-                if len >= u32::MAX - 1 {
-                    return None;
-                }
-                Version::put(seq, self.segment, offset, len)
+/// Decodes a record of the hint file of `segment`. Its key is the last part of the record.
+#[inline]
+pub(super) fn decode_record<'a>(cursor: &mut Cursor<'a>, segment: u32) -> Option<HintRecord<'a>> {
+    let tag = cursor.byte()?;
+    let seq = cursor.varint()?;
+    let offset = u32::try_from(cursor.varint()?).ok()?;
+    let version = match tag {
+        PUT => {
+            let len = u32::try_from(cursor.varint()?).ok()?;
+            // The two largest lengths mark deletions in the index, so no value can have them.
+            if len >= u32::MAX - 1 {
+                return None;
             }
-            _ => Version::tombstone(seq, self.segment, offset),
-        };
+            Version::put(seq, segment, offset, len)
+        }
+        _ => Version::tombstone(seq, segment, offset),
+    };
 
-        let key_len = self.cursor.varint()?;
-        Some(HintRecord {
-            key: self.cursor.take(key_len)?,
-            version,
-        })
-    }
-}
-
-impl<'a> Iterator for HintRecords<'a> {
-    type Item = HintRecord<'a>;
-
-    fn next(&mut self) -> Option<HintRecord<'a>> {
-        self.left = self.left.checked_sub(1)?;
-        self.decode()
-    }
+    let key_len = cursor.varint()?;
+    Some(HintRecord {
+        key: cursor.take(key_len)?,
+        version,
+    })
 }
 
 /// Returns the bytes of a hint file without its checksum; `None` if the file is damaged.

@@ -186,7 +186,7 @@ impl<'a> Pacer<'a> {
     }
 
     /// Returns the allowed speed in bytes per second. There is no limit if compaction is so far
-    /// behind the writers that the garbage could fill the disk.
+    /// behind the writers that the garbage could fill the disk, or that they stall.
     fn current_rate(&self) -> u64 {
         let options = &self.shared.options;
         let size = self.shared.segments.sum(Segment::size);
@@ -194,9 +194,10 @@ impl<'a> Pacer<'a> {
         let available = || options.files.space(&self.shared.dir).available;
         let rate = options.compaction_bytes_per_second.max(1);
 
-        if garbage > BACKLOG_SEGMENTS * options.segment_bytes
-            && (garbage * 4 > size * 3 || garbage / 4 > available())
-        {
+        let memory = self.shared.writer.lock().key_memory;
+        let has_backlog = garbage > BACKLOG_SEGMENTS * options.segment_bytes
+            && (garbage * 4 > size * 3 || garbage / 4 > available());
+        if has_backlog || self.shared.is_compaction_behind(memory) {
             u64::MAX
         } else if garbage * 2 > size {
             rate * CATCH_UP_FACTOR
@@ -207,11 +208,12 @@ impl<'a> Pacer<'a> {
 }
 
 impl EngineInner {
-    /// Does all background work that is due: finishes clearings, allocates the disk-space reserve,
+    /// Does all background work that is due: finishes clearings, shrinks the index, allocates the disk-space reserve,
     /// writes the hint files of sealed segments, and compacts until there is little garbage. `pace`
     /// limits the speed of compaction.
     pub(super) fn maintain(&self, activity: Activity, pace: Pace<'_>) -> Result<()> {
         self.finish_clearings(&|| pace(0));
+        self.shrink_index(&|| pace(0));
         let _ = self.resize_reserve();
         self.write_hints(pace)?;
 
@@ -221,6 +223,8 @@ impl EngineInner {
         while self.compact(activity, pace)? {
             // Compaction would copy the values of a clearing that has begun meanwhile.
             self.finish_clearings(&|| pace(0));
+            self.shrink_index(&|| pace(0));
+
             // The active segment may have more garbage by now than the remaining ones.
             if self.is_disk_full() {
                 ended = self.end_wasteful_segment(activity);
@@ -268,6 +272,7 @@ mod tests {
     use super::*;
     use crate::file::fault::{Fault, FaultFs, Operation};
     use crate::kvs::{LogEngine, Options};
+    use crate::pool::{Ceilings, MemoryPool};
     use crate::{Durability, Engine};
 
     #[test]
@@ -276,7 +281,10 @@ mod tests {
         let options = Options {
             files: Arc::new(FaultFs::new()),
             segment_bytes: SEGMENT_BYTES,
-            index_bytes: SEGMENT_BYTES,
+            memory: MemoryPool::new(Ceilings {
+                total: SEGMENT_BYTES,
+                resident: SEGMENT_BYTES,
+            }),
             reserve_bytes: 0,
             ..Options::default().with_sync(SyncPolicy::Never)
         };

@@ -17,8 +17,8 @@
 //!
 //! # Limits
 //!
-//! Every key is in memory, and takes 60 to 80 bytes in addition to the key itself. For key sets
-//! larger than memory use the engine `fjall`.
+//! Every key is in memory, and occupies about 65 bytes in addition to the key itself, or 150 bytes
+//! if it is longer than 64 bytes. For key sets larger than memory use the engine `fjall`.
 //!
 //! # How it works
 //!
@@ -35,9 +35,9 @@
 //! | files | layer |
 //! |---|---|
 //! | `verify`, `inspect`, `walk`, `repair` | finding damage and salvaging what is intact |
-//! | `maintenance`, `compaction`, `output`, `scrub`, `checkpoint` | background work and copies |
-//! | `recovery`, `sweep`, `segment_list` | which data is valid after a crash |
-//! | `write`, `apply`, `read`, `clearing` | the write path and the read path |
+//! | `maintenance`, `compaction`, `output`, `scrub`, `checkpoint`, `loader` | background work and copies |
+//! | `recovery`, `hint_stream`, `sweep`, `segment_list` | which data is valid after a crash |
+//! | `write`, `apply`, `read`, `clearing`, `pressure` | the write path and the read path |
 //! | `shared` | the state of an open engine |
 //! | `cache`, `eviction`, `pending`, `snapshot`, `signal`, `plan` | the parts of this state |
 //! | `segment`, `block`, `hint`, `reserve` | files |
@@ -53,14 +53,17 @@ mod eviction;
 pub mod format;
 mod frames;
 mod hint;
+mod hint_stream;
 mod index;
 mod inspect;
 mod key_list;
+mod loader;
 mod maintenance;
 mod options;
 mod output;
 mod pending;
 mod plan;
+mod pressure;
 mod read;
 mod read_ahead;
 mod recovery;
@@ -80,7 +83,7 @@ mod write;
 
 use std::path::Path;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -88,6 +91,8 @@ use bytes::Bytes;
 pub use checkpoint::seal_copy;
 #[doc(hidden)]
 pub use hint::decode_any as decode_hint_for_fuzzing;
+pub(crate) use index::entry_bytes;
+pub use loader::Loader;
 pub use options::{CutTail, Options, Recovery, Stats};
 pub use repair::{Action, LostChange, RepairReport, repair};
 pub use report::{Finding, FindingKind, HintState, Progress, Report, SegmentReport};
@@ -103,6 +108,7 @@ use self::format::IDENTITY;
 use self::hint::{hint_path, write_hint};
 use self::maintenance::Background;
 use self::pending::Ring;
+use self::pressure::Repacking;
 use self::read::{Pin, Position, View};
 use self::recovery::{Recovered, recover};
 use self::segment::{Segment, SegmentSet, segment_id};
@@ -140,10 +146,7 @@ impl LogEngine {
         let dir_lock = files.lock_dir(dir)?;
         claim(&*files, dir)?;
 
-        // Limit the size of segments, because offsets in a segment have 32 bits. A segment for a
-        // larger batch can exceed the limit.
-        options.segment_bytes = options.segment_bytes.min(1 << 30);
-        options.segment_bytes = crate::log::fit_segment_bytes(&*files, dir, options.segment_bytes);
+        options.fit_segments(dir);
         let reserve = match &options.shared_reserve {
             Some(shared) => {
                 // The engine may have had a reserve of its own before.
@@ -154,7 +157,7 @@ impl LogEngine {
         };
 
         // Recovery also writes, so on a full disk it needs the reserve.
-        let mut recovered = reserve.retry(Purpose::Essential, || recover(&files, dir))?;
+        let mut recovered = reserve.retry(Purpose::Essential, || recover(&options, dir))?;
         recovered.recovery.took = began.elapsed();
         let active = reserve.retry(Purpose::Essential, || {
             active_segment(dir, &options, &mut recovered)
@@ -167,6 +170,9 @@ impl LogEngine {
         let shared = Arc::new(shared_state(
             dir, options, dir_lock, reserve, recovered, active,
         ));
+        let cache: Weak<EngineInner> = Arc::downgrade(&shared);
+        shared.options.memory.add_cache(cache);
+
         // Ignore an error: the engine must also open if the disk has no space for the reserve.
         let _ = shared.resize_reserve();
         let background = if shared.options.background {
@@ -191,6 +197,13 @@ impl LogEngine {
             closer: Arc::new(closer),
             shared,
         })
+    }
+
+    /// Returns a function that tells whether the index is still in memory. It is freed together
+    /// with the last handle, snapshot or scan.
+    pub fn watch_index(&self) -> impl Fn() -> bool + Send + use<> {
+        let shared = Arc::downgrade(&self.shared);
+        move || shared.strong_count() > 0
     }
 
     /// Returns the report on the recovery that ran when the directory was opened.
@@ -337,7 +350,7 @@ fn shared_state(
         clearings: Clearings::default(),
         segments: SegmentSet::new(recovered.segments),
         ring: Ring::new(),
-        cache: Cache::new(options.cache_bytes),
+        cache: Cache::new(options.cache_bytes, &options.memory),
         maintenance_error: Mutex::new(None),
         damage: Mutex::new(None),
         snapshots: Registry::default(),
@@ -353,6 +366,7 @@ fn shared_state(
             columns: recovered.columns,
             cleared_keys: 0,
             key_memory: recovered.key_memory,
+            repacking: Repacking::default(),
             spare: Vec::new(),
         }),
         committer: Mutex::default(),

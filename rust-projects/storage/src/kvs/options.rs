@@ -1,11 +1,13 @@
 //! The engine's options and statistics.
 
 use std::hash::{BuildHasher, Hasher, RandomState};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::reserve::Reserve;
 use crate::file::{FileSystem, RealFs};
+use crate::pool::MemoryPool;
 use crate::{Limits, Seq, SyncPolicy};
 
 /// Options for opening a [`super::LogEngine`]. The defaults suit a server.
@@ -16,9 +18,9 @@ pub struct Options {
     /// Size at which a segment is sealed, in bytes; at most 1 GiB, and less on a small disk.
     /// Compacting a segment of very small records takes several times its size in memory.
     pub segment_bytes: u64,
-    /// Soft limit on the memory of the index, in bytes. Deleted keys get the part that live keys
-    /// leave. Beyond it, compaction starts early, and writes stall if it falls behind.
-    pub index_bytes: u64,
+    /// The pool in which the index and the cache count their memory. Above its ceiling, the index
+    /// is repacked, compaction starts early, and writes stall if compaction falls behind.
+    pub memory: Arc<MemoryPool>,
     /// Maximum space reserved so that deletes and compaction work on a full disk, in bytes; 0 for
     /// none.
     pub reserve_bytes: u64,
@@ -31,8 +33,8 @@ pub struct Options {
     /// as high while more than half of all bytes are garbage. There is no limit while
     /// compaction is far behind the writers.
     pub compaction_bytes_per_second: u64,
-    /// Memory for recently read or written values, in bytes; 0 for none. The tables that locate
-    /// the values take additional memory: 0.3 % of the size of the data.
+    /// Maximum memory for recently read or written values, in bytes; 0 for none. The cache takes at
+    /// most half of what is free in [`Options::memory`].
     pub cache_bytes: usize,
     /// True to sync, compact and write hint files in background threads; if false, call
     /// [`super::LogEngine::maintain`].
@@ -53,7 +55,7 @@ impl Default for Options {
         Self {
             sync: SyncPolicy::Always,
             segment_bytes: 64 << 20,
-            index_bytes: u64::MAX,
+            memory: Arc::default(),
             reserve_bytes: u64::MAX,
             shared_reserve: None,
             garbage_percent: 33,
@@ -86,6 +88,13 @@ impl Options {
     pub fn with_sync(self, sync: SyncPolicy) -> Self {
         Self { sync, ..self }
     }
+
+    /// Limits the size of segments to what their offsets of 32 bits and the disk of `dir` allow. A
+    /// segment for a larger batch can exceed the limit.
+    pub(super) fn fit_segments(&mut self, dir: &Path) {
+        let wanted = self.segment_bytes.min(1 << 30);
+        self.segment_bytes = crate::log::fit_segment_bytes(&*self.files, dir, wanted);
+    }
 }
 
 /// The report on the recovery that runs when a directory is opened.
@@ -105,7 +114,7 @@ pub struct Recovery {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CutTail {
     /// The segment's file.
-    pub path: std::path::PathBuf,
+    pub path: PathBuf,
     /// Offset of the cut, in bytes.
     pub offset: u64,
     /// Number of bytes cut off.
@@ -119,7 +128,7 @@ pub struct CutTail {
 pub struct Stats {
     /// Number of keys that have a value.
     pub keys: u64,
-    /// Approximate memory of the deleted keys that are still in the index, in bytes.
+    /// Memory of the deleted keys that are still in the index, in bytes.
     pub deleted_key_bytes: u64,
     /// Number of segments on disk.
     pub segments: usize,

@@ -1,4 +1,4 @@
-//! A segment that compaction or repair writes. Before the file gets its final name, it is complete
+//! A segment that compaction, repair or a loader writes. Before the file gets its final name, it is complete
 //! and synced, and has a hint file if there is enough disk space.
 
 use std::path::{Path, PathBuf};
@@ -35,6 +35,8 @@ pub(super) struct Output {
     start: u64,
     /// Offset up to which the file is synced.
     synced: u64,
+    /// Number of bytes that are written between two syncs.
+    pub(super) sync_bytes: u64,
     seq: Seq,
     capacity: u64,
     /// Total length of the records in bytes, as computed by [`record_len`].
@@ -78,6 +80,7 @@ impl Output {
             frame: FrameWriter::new(Vec::new(), FrameKind::Moved),
             start: HEADER_LEN as u64,
             synced: 0,
+            sync_bytes: SYNC_BYTES,
             seq: 0,
             capacity,
             record_bytes: 0,
@@ -116,7 +119,7 @@ impl Output {
 
         self.file.write_all_at(&bytes, self.start)?;
         self.start += bytes.len() as u64;
-        if self.start - self.synced >= SYNC_BYTES {
+        if self.start - self.synced >= self.sync_bytes {
             self.file.sync_data()?;
             self.synced = self.start;
         }

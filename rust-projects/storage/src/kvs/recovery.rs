@@ -7,26 +7,37 @@
 //!    bytes may be in the page cache only. It may end in frames that were never acknowledged as
 //!    durable; these are cut off and reported.
 //! 3. The sorted records of all segments are merged key by key: the highest sequence number wins,
-//!    and the other puts are counted as stale. The index is built in key order.
+//!    and the other puts are counted as stale. The index is built in key order. Only a
+//!    [window](super::hint_stream) of each segment's records is in memory meanwhile.
 
 use std::cmp::Reverse;
+use std::collections::binary_heap::PeekMut;
 use std::collections::{BTreeMap, BinaryHeap, HashMap};
-use std::iter::Peekable;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use super::format::{HEADER_LEN, Header, SegmentKind, tombstone_len, version_len};
-use super::hint::{Hint, HintBuilder, HintRecord, HintRecords, durable_len, hint_path};
+use super::hint::{Hint, HintBuilder, HintRange, durable_len, hint_path};
+use super::hint_stream::HintStream;
 use super::index::{Builder, Index, Version};
-use super::options::{CutTail, Recovery};
+use super::options::{CutTail, Options, Recovery};
 use super::segment::{self, AtDamage, Damage, MAX_OPEN_FILES, Segment, read_readable, segment_id};
 use super::segment_list;
 use super::shared::{Columns, KeyMemory, RangeDeletion};
 use super::sweep::RangeSweep;
 use crate::file::FileSystem;
 use crate::log;
+use crate::pool::MemoryPool;
 use crate::{Error, Result, Seq};
+
+/// Memory for the windows of all hint files together, in segments.
+const WINDOW_SEGMENTS: u64 = 4;
+/// The limit on that memory, in bytes.
+const MAX_WINDOWS_BYTES: u64 = 32 << 20;
+const MIN_WINDOW_BYTES: usize = 512;
+/// Free disk space, in segments, that recovery does not take for hint files.
+const SPARED_SEGMENTS: u64 = 4;
 
 /// The segments and the index that recovery has read from a data directory.
 #[derive(Debug)]
@@ -48,8 +59,8 @@ pub(super) struct Recovered {
 }
 
 /// Reads the segments of `dir`. The caller holds the directory's lock.
-pub(super) fn recover(file_system: &Arc<dyn FileSystem>, dir: &Path) -> Result<Recovered> {
-    let files = &**file_system;
+pub(super) fn recover(options: &Options, dir: &Path) -> Result<Recovered> {
+    let files = &*options.files;
     let paths = clean_up(files, dir)?;
     let headers = paths
         .iter()
@@ -67,16 +78,16 @@ pub(super) fn recover(file_system: &Arc<dyn FileSystem>, dir: &Path) -> Result<R
 
     let mut recovery = Recovery::default();
     let mut segments = Vec::new();
-    let mut hints = Vec::new();
+    let mut merge = Merge::new(options, paths.len());
     for ((id, path), header) in paths.iter().zip(&headers) {
         let is_tail = tails.contains(id);
         let (segment, hint) = open_segment(files, path, *header, is_tail, &mut recovery)?;
+        merge.add(&segment, hint, is_tail)?;
         // Only the files of the newest segments stay open.
         if !is_tail && paths.len() - segments.len() > MAX_OPEN_FILES {
-            segment.close_file(file_system);
+            segment.close_file(&options.files);
         }
         segments.push(Arc::new(segment));
-        hints.push(hint);
     }
 
     let tail = tails
@@ -85,8 +96,8 @@ pub(super) fn recover(file_system: &Arc<dyn FileSystem>, dir: &Path) -> Result<R
     let tail = tail.cloned();
     seal_all_but(&segments, tail.as_deref())?;
 
-    let seq = hints.iter().map(|hint| hint.seq).max().unwrap_or(0);
-    let merged = Merge::new(&hints).run();
+    let seq = merge.seq;
+    let merged = merge.run(&options.memory)?;
     for (segment, total) in segments.iter().zip(&merged.totals) {
         if segment.header.kind == SegmentKind::Compacted {
             segment.set_record_bytes(*total);
@@ -276,12 +287,17 @@ fn seal_all_but(segments: &[Arc<Segment>], tail: Option<&Segment>) -> Result<()>
 
 /// A merge of the records of all segments into one index.
 struct Merge<'a> {
-    sources: Vec<Peekable<HintRecords<'a>>>,
-    /// Total length of all records of each segment in bytes, in the order of `sources`.
+    files: &'a dyn FileSystem,
+    window_bytes: usize,
+    /// Free disk space in bytes below which no hint file is written.
+    spared_disk_bytes: u64,
+    /// The segments that have further records. The one with the smallest key is on top.
+    heap: BinaryHeap<Reverse<Box<HintStream>>>,
+    /// Total length of all records of each segment in bytes, in the order of the segments.
     totals: Vec<u64>,
-    /// The next key of each source, with the source's index. The smallest key is on top.
-    heap: BinaryHeap<Reverse<(&'a [u8], usize)>>,
-    ranges: RangeSweep<'a>,
+    ranges: Vec<HintRange>,
+    /// Largest sequence number in the segments.
+    seq: Seq,
 }
 
 struct Merged {
@@ -297,42 +313,68 @@ struct Merged {
 }
 
 impl<'a> Merge<'a> {
-    fn new(hints: &'a [Hint]) -> Self {
-        let mut sources: Vec<_> = hints.iter().map(|hint| hint.records().peekable()).collect();
-        let heads = sources.iter_mut().enumerate();
-        let heap = heads
-            .filter_map(|(at, source)| source.peek().map(|record| Reverse((record.key, at))))
-            .collect();
-
-        let range_bytes = |hint: &Hint| hint.ranges.iter().map(|range| range.record_len).sum();
-        let totals = hints.iter().map(range_bytes).collect();
-        let ranges = RangeSweep::new(hints);
+    /// Prepares for this number of `segments`.
+    fn new(options: &'a Options, segments: usize) -> Self {
+        let all_windows = MAX_WINDOWS_BYTES.min(WINDOW_SEGMENTS * options.segment_bytes) as usize;
         Self {
-            sources,
-            totals,
-            heap,
-            ranges,
+            files: &*options.files,
+            window_bytes: MIN_WINDOW_BYTES.max(all_windows / segments.max(1)),
+            spared_disk_bytes: SPARED_SEGMENTS * options.segment_bytes,
+            heap: BinaryHeap::new(),
+            totals: Vec::new(),
+            ranges: Vec::new(),
+            seq: 0,
         }
     }
 
-    fn run(mut self) -> Merged {
-        let mut builder = Builder::default();
+    /// Adds the records of the next segment. `is_tail` is true if it may not be durable yet.
+    fn add(&mut self, segment: &Segment, mut hint: Hint, is_tail: bool) -> Result<()> {
+        // Records that exceed their window need a file. Without one, they all stay in memory.
+        // On a nearly full disk, deletions need the space more.
+        let (_, records) = hint.record_bytes();
+        let has_file = segment.hinted.load(Ordering::Relaxed)
+            || (records.len() > self.window_bytes
+                && !is_tail
+                && self.files.space(&segment.path).available > self.spared_disk_bytes
+                && hint.store(self.files, segment).is_ok());
+        segment.hinted.store(has_file, Ordering::Relaxed);
+
+        let path = has_file.then(|| hint_path(&segment.path));
+        let mut stream = HintStream::new(self.totals.len(), &hint, path, self.window_bytes);
+        if stream.advance(self.files)? {
+            self.heap.push(Reverse(Box::new(stream)));
+        }
+
+        let range_bytes = hint.ranges.iter().map(|range| range.record_len).sum();
+        self.totals.push(range_bytes);
+        self.ranges.append(&mut hint.ranges);
+        self.seq = self.seq.max(hint.seq);
+        Ok(())
+    }
+
+    fn run(mut self, memory: &Arc<MemoryPool>) -> Result<Merged> {
+        let ranges = std::mem::take(&mut self.ranges);
+        let mut ranges = RangeSweep::new(&ranges);
+
+        let mut builder = Builder::new(memory);
         let mut key_memory = KeyMemory::default();
-        let mut push = |key, version, stale| {
+        let mut push = |key: &[u8], version, stale| {
             key_memory.change(key, None, Some(version));
-            key_memory.add_stale(key, stale);
             builder.push(key, version, stale);
         };
 
         let mut live: HashMap<u32, i64> = HashMap::new();
         let mut keys = 0;
         let mut columns = Columns::new();
-        while let Some(Reverse((key, _))) = self.heap.peek().copied() {
-            let (newest, puts) = self.take_key(key);
-            let range = self.ranges.newest_over(key);
+        let mut current_key = Vec::new();
+        while let Some(Reverse(first)) = self.heap.peek() {
+            first.key().clone_into(&mut current_key);
+            let key = &current_key[..];
+            let (newest, puts) = self.take_key(key)?;
+            let range = ranges.newest_over(key);
             match range.filter(|(_, range)| range.seq > newest.seq) {
                 Some((id, _)) if puts > 0 => {
-                    let seq = self.ranges.take_key(id);
+                    let seq = ranges.take_key(id);
                     push(key, Version::range_tombstone(seq, id as u32), puts);
                 }
                 // The range deletion hides no value of this key.
@@ -353,8 +395,8 @@ impl<'a> Merge<'a> {
             }
         }
 
-        let ranges = self.ranges.finish(&mut live);
-        Merged {
+        let ranges = ranges.finish(&mut live);
+        Ok(Merged {
             index: builder.finish(),
             keys,
             columns,
@@ -362,37 +404,33 @@ impl<'a> Merge<'a> {
             ranges,
             live,
             totals: self.totals,
-        }
+        })
     }
 
     /// Takes all records of `key` from the sorted lists of the segments' records. Returns the
     /// newest version of the key and the number of its put records.
-    fn take_key(&mut self, key: &'a [u8]) -> (Version, u32) {
+    fn take_key(&mut self, key: &[u8]) -> Result<(Version, u32)> {
         let mut newest: Option<Version> = None;
         let mut puts = 0;
-        while let Some(Reverse((head, at))) = self.heap.peek().copied()
-            && head == key
+        while let Some(mut first) = self.heap.peek_mut()
+            && first.0.key() == key
         {
-            self.heap.pop();
-            while let Some(HintRecord { version, .. }) =
-                self.sources[at].next_if(|record| record.key == key)
-            {
-                puts += u32::from(version.is_put());
-                self.totals[at] += version_len(key.len(), version.value_len());
+            let Reverse(stream) = &mut *first;
+            let version = stream.version();
+            puts += u32::from(version.is_put());
+            self.totals[stream.source] += version_len(key.len(), version.value_len());
 
-                // If two records in one segment have the same sequence number, the second is a
-                // later change of the same batch. If they are in different
-                // segments, one is a copy of the other, and it does not matter which
-                // one is used.
-                if newest.is_none_or(|newest| version.seq >= newest.seq) {
-                    newest = Some(version);
-                }
+            // If two records in one segment have the same sequence number, the second is a later
+            // change of the same batch. If they are in different segments, one is a copy of the
+            // other, and it does not matter which one is used.
+            if newest.is_none_or(|newest| version.seq >= newest.seq) {
+                newest = Some(version);
             }
 
-            if let Some(record) = self.sources[at].peek() {
-                self.heap.push(Reverse((record.key, at)));
+            if !stream.advance(self.files)? {
+                PeekMut::pop(first);
             }
         }
-        (newest.expect("a source has a record of the key"), puts)
+        Ok((newest.expect("a segment has a record of the key"), puts))
     }
 }

@@ -48,6 +48,24 @@ pub(super) struct PinnedRecords {
 #[derive(Debug)]
 pub(super) struct Segment {
     pub(super) header: Header,
+    /// The parts of this segment in the cache; set when the cache first uses the segment.
+    pub(super) blocks: OnceLock<Arc<Blocks>>,
+    /// Readers find `blocks` without a lock. To free them, the segment is replaced by one that
+    /// shares this state.
+    state: Arc<SegmentState>,
+}
+
+impl std::ops::Deref for Segment {
+    type Target = SegmentState;
+
+    fn deref(&self) -> &SegmentState {
+        &self.state
+    }
+}
+
+/// The file of a [`Segment`], and its statistics.
+#[derive(Debug)]
+pub(super) struct SegmentState {
     pub(super) path: PathBuf,
     handle: ArcSwap<Handle>,
     /// Size in bytes at which the segment is full.
@@ -70,8 +88,6 @@ pub(super) struct Segment {
     pub(super) pinned: OnceLock<PinnedRecords>,
     /// Time at which background work last found this segment damaged.
     pub(super) damaged_at: Mutex<Option<Instant>>,
-    /// The parts of this segment in the cache; set when the cache first uses the segment.
-    pub(super) blocks: OnceLock<Arc<Blocks>>,
 }
 
 impl Segment {
@@ -105,8 +121,7 @@ impl Segment {
         capacity: u64,
         len: u64,
     ) -> Self {
-        Self {
-            header,
+        let state = SegmentState {
             path,
             handle: ArcSwap::from_pointee(Handle::Open(file)),
             capacity,
@@ -120,7 +135,11 @@ impl Segment {
             hinted: AtomicBool::new(false),
             pinned: OnceLock::new(),
             damaged_at: Mutex::new(None),
+        };
+        Self {
+            header,
             blocks: OnceLock::new(),
+            state: Arc::new(state),
         }
     }
 
@@ -177,10 +196,9 @@ impl Segment {
         self.garbage() * 100 / self.size().max(1)
     }
 
-    /// Returns the cached blocks of this file.
-    pub(super) fn blocks(&self) -> &Arc<Blocks> {
-        self.blocks
-            .get_or_init(|| Arc::new(Blocks::new(self.capacity.max(self.size()))))
+    /// Returns true if the segment has garbage, and its share is at least `percent`.
+    pub(super) fn has_garbage(&self, percent: u64) -> bool {
+        self.garbage() > 0 && self.garbage_percent() >= percent
     }
 
     /// Returns the length of the file's content in bytes.
@@ -398,6 +416,22 @@ impl SegmentSet {
             new.insert(at, Arc::clone(segment));
             new
         });
+    }
+
+    /// Frees the cache's tables of the sealed segments, once their current readers have finished.
+    pub(super) fn drop_cache_tables(&self) {
+        let without_tables = |segment: &Arc<Segment>| {
+            if !segment.is_sealed() || segment.blocks.get().is_none() {
+                return Arc::clone(segment);
+            }
+            Arc::new(Segment {
+                header: segment.header,
+                blocks: OnceLock::new(),
+                state: Arc::clone(&segment.state),
+            })
+        };
+        self.sorted
+            .rcu(|sorted| Vec::from_iter(sorted.iter().map(without_tables)));
     }
 
     pub(super) fn remove(&self, id: u32) {

@@ -10,16 +10,18 @@ use std::time::Instant;
 use super::cache::Cache;
 use super::clearing::Clearings;
 use super::format::{FRAME_LEN, put_len, tombstone_len};
-use super::index::{Index, Positions, Version};
+use super::index::{Index, Positions, Version, entry_bytes};
 use super::options::{Options, Recovery};
 use super::pending::{LogTask, Ring};
 use super::plan::Replaced;
+use super::pressure::Repacking;
 use super::reserve::{Demand, Reserve};
 use super::segment::{Segment, SegmentSet, unreadable_as_damage};
 use super::signal::Signal;
 use super::snapshot::Registry;
 use crate::file::DirLock;
 use crate::mutex::lock;
+use crate::pool::Yielding;
 use crate::{Error, Result, Seq, Usage};
 
 /// Free space in bytes that a node does not take for the share of consumers in its reserve. Several
@@ -102,6 +104,7 @@ pub(super) struct Writer {
     /// Number of keys that a clearing has deleted, but that have no tombstone yet.
     pub(super) cleared_keys: u64,
     pub(super) key_memory: KeyMemory,
+    pub(super) repacking: Repacking,
     /// The memory of a large frame that was written, for reuse by the next frame.
     pub(super) spare: Vec<u8>,
 }
@@ -133,6 +136,12 @@ impl Columns {
         columns.map(|column| self.get(column).keys).sum()
     }
 
+    /// Returns the approximate size of the tombstones that would delete all keys, in bytes.
+    fn tombstone_bytes(&self) -> u64 {
+        let of_column = |usage: &Usage| usage.key_bytes + usage.keys * tombstone_len(0);
+        self.0.iter().map(of_column).sum()
+    }
+
     /// Counts the deletion of all keys in `columns`.
     pub(super) fn clear(&mut self, columns: RangeInclusive<u8>) {
         for column in columns {
@@ -148,45 +157,25 @@ impl Columns {
     }
 }
 
-/// The approximate memory of the keys in the index, in bytes.
+/// The memory that the keys occupy in the index, in bytes.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct KeyMemory {
     pub(super) live: u64,
     /// Bytes of the deleted keys. Such a key stays in the index until compaction has removed all
     /// its values.
     pub(super) deleted: u64,
-    /// Bytes of the superseded puts in all hint files. They take memory only while the engine
-    /// starts.
-    pub(super) stale: u64,
 }
 
 impl KeyMemory {
-    /// Approximate memory of an index entry in addition to its key, in bytes.
-    const ENTRY_BYTES: u64 = 60;
-    /// Approximate length of a record in a hint file in addition to its key, in bytes.
-    const HINT_BYTES: u64 = 12;
-
-    /// Returns the approximate size of the tombstones that would delete all `keys` live keys.
-    fn tombstone_bytes(&self, keys: u64) -> u64 {
-        let key_bytes = self.live.saturating_sub(keys * Self::ENTRY_BYTES);
-        key_bytes + keys * tombstone_len(0)
-    }
-
-    /// Counts superseded puts of `key`.
-    pub(super) fn add_stale(&mut self, key: &[u8], puts: u32) {
-        self.stale += (Self::HINT_BYTES + key.len() as u64) * u64::from(puts);
-    }
-
-    /// Stops counting one superseded put of `key`.
-    pub(super) fn remove_stale(&mut self, key: &[u8]) {
-        let bytes = Self::HINT_BYTES + key.len() as u64;
-        self.stale = self.stale.saturating_sub(bytes);
-    }
-
     /// Counts a change of the newest version of `key`. `None` means that the key is not in the
     /// index.
+    #[inline]
     pub(super) fn change(&mut self, key: &[u8], old: Option<Version>, new: Option<Version>) {
-        let bytes = Self::ENTRY_BYTES + key.len() as u64;
+        if old.map(|old| old.is_put()) == new.map(|new| new.is_put()) {
+            return;
+        }
+
+        let bytes = entry_bytes(key.len());
         if let Some(new) = new {
             *self.counter(new) += bytes;
         }
@@ -230,6 +219,13 @@ pub(super) struct Committer {
     /// segment is complete.
     pub(super) last: Option<Arc<Segment>>,
     pub(super) buffer: Vec<u8>,
+}
+
+impl Yielding for EngineInner {
+    fn yield_memory(&self) {
+        self.cache.clear();
+        self.segments.drop_cache_tables();
+    }
 }
 
 impl EngineInner {
@@ -284,10 +280,7 @@ impl EngineInner {
             .map(|segment| segment.live_bytes())
             .max();
 
-        let writer = self.writer.lock();
-        let keys = self.counters.keys.load(Ordering::Relaxed);
-        let tombstones = writer.key_memory.tombstone_bytes(keys);
-        drop(writer);
+        let tombstones = self.writer.lock().columns.tombstone_bytes();
 
         self.reserve.resize(Demand {
             largest_segment: largest.unwrap_or(0),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BinaryHeap, HashMap};
 use std::ops::Bound;
 
-use super::hint::{Hint, HintRange};
+use super::hint::HintRange;
 use super::shared::RangeDeletion;
 use crate::Seq;
 
@@ -25,11 +25,8 @@ pub(super) struct RangeSweep<'a> {
 }
 
 impl<'a> RangeSweep<'a> {
-    pub(super) fn new(hints: &'a [Hint]) -> Self {
-        Self::of(hints.iter().flat_map(|hint| &hint.ranges).collect())
-    }
-
-    fn of(mut sorted: Vec<&'a HintRange>) -> Self {
+    pub(super) fn new(ranges: &'a [HintRange]) -> Self {
+        let mut sorted = Vec::from_iter(ranges);
         sorted.sort_by(|a, b| start(a).cmp(&start(b)));
         Self {
             keys: vec![0; sorted.len()],
@@ -141,7 +138,7 @@ mod tests {
                 .zip(bounds)
                 .map(|(seq, (start, end))| deletion(seq, KeyRange { start, end }))
                 .collect();
-            let mut sweep = RangeSweep::of(ranges.iter().collect());
+            let mut sweep = RangeSweep::new(&ranges);
             for byte in 0..20_u8 {
                 let found = sweep.newest_over(&[byte]).map(|(_, range)| range.seq);
                 let covering = ranges.iter().filter(|range| range.range.contains(&[byte]));
@@ -158,7 +155,7 @@ mod tests {
         let ranges: Vec<_> = (0..COUNT)
             .map(|at| deletion(at as Seq, KeyRange::half_open(key(at), key(2 * COUNT - at))))
             .collect();
-        let mut sweep = RangeSweep::of(ranges.iter().collect());
+        let mut sweep = RangeSweep::new(&ranges);
         for number in 0..2 * COUNT {
             let found = sweep.newest_over(&key(number)).map(|(_, range)| range.seq);
             let expected = number.min(2 * COUNT - 1 - number);

@@ -2,7 +2,6 @@
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
 
 use super::apply::WriteInput;
 use super::format::{FRAME_LEN, HEADER_LEN};
@@ -10,7 +9,7 @@ use super::pending::{LogTask, PendingFrame, Ring};
 use super::read::{Position, View};
 use super::reserve::Purpose;
 use super::segment::Segment;
-use super::shared::{Committer, EngineInner, KeyMemory};
+use super::shared::{Committer, EngineInner};
 use crate::mutex::lock;
 use crate::{Error, Result, Seq, SyncPolicy};
 
@@ -24,13 +23,6 @@ const MAX_SPARE_BYTES: usize = 1 << 20;
 const WRITE_BEHIND: u64 = 8 << 20;
 /// Maximum number of bytes that may wait for the committer before a writer commits them itself.
 const PENDING_BYTES: usize = 8 << 20;
-/// Memory of deleted keys, in segments, up to which no write stalls. The active segment, which
-/// compaction does not touch, can account for nearly as much.
-const DELETED_SEGMENTS: u64 = 4;
-/// Maximum time for which one write waits for compaction.
-const MAX_STALL: Duration = Duration::from_secs(3);
-/// Interval at which a waiting write checks the progress of compaction.
-const STALL_STEP: Duration = Duration::from_millis(10);
 
 /// The durability that a commit gives to the applied batches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -384,24 +376,5 @@ impl EngineInner {
         writer.pending.push(LogTask::Seal(full));
         writer.position = HEADER_LEN as u64;
         Ok(())
-    }
-
-    /// Returns true if deleted keys make the index exceed [`super::Options::index_bytes`].
-    fn is_compaction_behind(&self, memory: KeyMemory) -> bool {
-        memory.live + memory.deleted > self.options.index_bytes
-            && memory.deleted > DELETED_SEGMENTS * self.options.segment_bytes
-    }
-
-    /// Delays a write while compaction is behind, because clients can create and delete keys faster
-    /// than compaction removes them from the index. The delay is at most 1 µs for each of the
-    /// write's `key_bytes`, because a snapshot can keep compaction from removing any.
-    #[cold]
-    fn stall(&self, key_bytes: u64) {
-        let is_behind = || self.is_compaction_behind(self.writer.lock().key_memory);
-        let deadline = Instant::now() + Duration::from_micros(key_bytes).min(MAX_STALL);
-        while is_behind() && Instant::now() < deadline {
-            let remaining = deadline.saturating_duration_since(Instant::now());
-            std::thread::sleep(remaining.min(STALL_STEP));
-        }
     }
 }

@@ -1,8 +1,8 @@
 //! Limits for the memory that deleted keys and old records take.
 
-use storage::file::FileSystem;
 use storage::file::fault::FaultFs;
 use storage::kvs::{LogEngine, Options};
+use storage::pool::{Ceilings, MemoryPool};
 use storage::{Batch, Engine, KeyRange, Snapshots, SyncPolicy};
 
 use crate::support;
@@ -60,7 +60,10 @@ fn deleted_keys_get_only_the_memory_that_live_keys_leave() {
         let options = Options {
             segment_bytes: SEGMENT_BYTES,
             garbage_percent: 33,
-            index_bytes,
+            memory: MemoryPool::new(Ceilings {
+                total: u64::MAX,
+                resident: index_bytes,
+            }),
             ..support::options(&FaultFs::new()).with_sync(SyncPolicy::Never)
         };
         let engine = support::open_with(options).unwrap();
@@ -110,32 +113,4 @@ fn open_snapshot_does_not_keep_keys_that_it_never_saw() {
     assert!(stats.deleted_key_bytes < 2 * SEGMENT_BYTES, "{stats:?}");
     assert!(stats.disk_bytes < 4 * SEGMENT_BYTES, "{stats:?}");
     assert_eq!(support::content(&*snapshot), expected);
-}
-
-/// Opening the engine loads all hint files into memory at the same time.
-#[test]
-fn hint_files_stay_small_although_garbage_is_rare() {
-    for reopens in [false, true] {
-        let disk = FaultFs::new();
-        let mut engine = open(&disk);
-        for number in 0..200 {
-            engine.put(&[b'v', number], &[7; 16_000]).unwrap();
-        }
-        for round in 0..100 {
-            engine.put(&[b'k', round], b"stays").unwrap();
-            (0..30).for_each(|_| engine.put(&[b'c'; 200], b"counter").unwrap());
-        }
-
-        if reopens {
-            engine.close().unwrap();
-            engine = open(&disk);
-        }
-        engine.maintain().unwrap();
-
-        let mut hints = disk.list(support::DIR.as_ref()).unwrap();
-        hints.retain(|path| support::has_extension(path, "hint"));
-        let len = |path: &std::path::PathBuf| disk.read(path).unwrap().len() as u64;
-        let bytes: u64 = hints.iter().map(len).sum();
-        assert!(bytes < 5 * SEGMENT_BYTES, "{bytes} bytes");
-    }
 }

@@ -10,7 +10,7 @@ use storage_fjall::FjallEngine;
 fn fjall_refuses_a_log_that_has_lost_flushed_writes() {
     let log = "fjall/0.jnl";
     let dir = tempfile::tempdir().unwrap();
-    let open = || FjallEngine::open(dir.path(), SyncPolicy::Always);
+    let open = || FjallEngine::open(dir.path(), SyncPolicy::Always, 0);
     let engine = open().unwrap();
     for number in 0..20 {
         let value = format!("<{number}>");

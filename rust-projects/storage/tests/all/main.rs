@@ -11,6 +11,7 @@ mod kvs_crash;
 mod kvs_deleted_keys;
 mod kvs_failed_operation;
 mod kvs_full_disk;
+mod kvs_memory;
 mod kvs_open_cost;
 mod kvs_race;
 mod lost_writes;

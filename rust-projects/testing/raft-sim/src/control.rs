@@ -62,6 +62,7 @@ impl Cluster {
             budget,
             read_threads,
             executor::RunningScripts::default(),
+            &std::sync::Arc::default(),
         )
         .map_err(must_stop(id))?;
         node.running = Some(Running { replica, summary });

@@ -17,7 +17,7 @@ use storage::{
     Reader, Result, Seq, Snapshots, SyncPolicy,
 };
 
-use replica::{Staging, StateEngine};
+use replica::{Staging, StateEngine, StateWriter};
 use simulation::Random;
 
 /// The current engine of a server. It survives a restart of the server.
@@ -32,11 +32,10 @@ impl CurrentEngine {
 
     /// Creates a new, empty engine for a snapshot.
     pub(crate) fn stage(&self) -> Box<dyn Staging> {
-        let engine = Arc::new(SimEngine::default());
         Box::new(StagedEngine {
             states: self.clone(),
-            shared: Arc::clone(&engine) as _,
-            engine,
+            engine: Arc::default(),
+            pairs: Batch::new(),
         })
     }
 
@@ -59,17 +58,25 @@ impl CurrentEngine {
 struct StagedEngine {
     states: CurrentEngine,
     engine: Arc<SimEngine>,
-    shared: Arc<dyn StateEngine>,
+    pairs: Batch,
+}
+
+impl StateWriter for StagedEngine {
+    fn put(&mut self, key: Bytes, value: Bytes) -> Result<()> {
+        self.pairs.put(key, value);
+        Ok(())
+    }
+
+    fn finish(&mut self) -> Result<()> {
+        self.engine.submit(&self.pairs)?;
+        self.engine.sync().map(drop)
+    }
 }
 
 impl Staging for StagedEngine {
-    fn engine(&self) -> &Arc<dyn StateEngine> {
-        &self.shared
-    }
-
     fn switch(self: Box<Self>) -> Result<Arc<dyn StateEngine>> {
-        *self.states.live() = self.engine;
-        Ok(self.shared)
+        *self.states.live() = Arc::clone(&self.engine);
+        Ok(self.engine)
     }
 }
 

@@ -18,6 +18,7 @@ pub mod differential;
 mod disk;
 pub mod frozen;
 mod libraries;
+pub mod memory_budget;
 pub mod monitoring;
 mod ports;
 mod process;

@@ -85,7 +85,7 @@ pub fn check_redis_exporter(port: u16) {
     );
 }
 
-/// Fills a new server that has `--max-memory 1mb`, and checks that its metrics show the approaching
+/// Fills a new server that has `--max-data-size 1mb`, and checks that its metrics show the approaching
 /// limit and the rejections, and that a consumer makes room again.
 pub fn check_full_memory(port: u16, metrics_port: u16) {
     let scrape = || {
@@ -99,8 +99,7 @@ pub fn check_full_memory(port: u16, metrics_port: u16) {
     (1..=9).for_each(|length| assert_eq!(push(), Reply::Integer(length)));
     until("the data is charged", || {
         let series = scrape().series;
-        let share =
-            series.get("kvs_memory_charged_bytes")? / series.get("kvs_memory_limit_bytes")?;
+        let share = series.get("kvs_data_size_bytes")? / series.get("kvs_data_size_limit_bytes")?;
         (0.8..1.0).contains(&share).then_some(())
     });
     assert_eq!(rejected(), 0.0);

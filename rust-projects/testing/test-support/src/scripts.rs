@@ -101,9 +101,9 @@ pub fn check_limits(ports: [u16; 2]) {
         0 CONFIG SET max-script-size 10
         1 EVAL return(1234567) 0 => --max-script-size
         0 CONFIG SET max-script-size 1mb maxmemory 256mb
-        1 EVAL return(#('x'):rep(2^12):rep(2^12)) 0 => --max-memory
+        1 EVAL return(#('x'):rep(2^12):rep(2^14)) 0 => Work in batches
         0 CONFIG SET maxmemory 0
-        1 EVAL return(#('x'):rep(2^12):rep(2^12)) 0 => :16777216
+        1 EVAL return(#('x'):rep(2^12):rep(2^14)) 0 => :67108864
         0 CONFIG SET max-script-time-ms 100
         1 EVAL repeat(tostring)(1)until(false) 0 => --max-script-time-ms
         ",

@@ -30,7 +30,8 @@ use std::time::Duration;
 use commands::eviction::Policy;
 use commands::{LocalState, keyspace};
 use executor::{Budget, EXPIRY_INTERVAL, Executor, Request, RunningScripts, View};
-use resp_server::{Client, Clients, Deployment};
+use resp_server::{Client, Clients};
+use storage::pool::Reservation;
 use storage::{EngineKind, Limits};
 use tokio::sync::RwLock;
 use tokio::time;
@@ -68,6 +69,8 @@ pub(super) struct Store {
     running_scripts: RunningScripts,
     outbox: Outbox,
     committing: Mutex<Option<JoinHandle<()>>>,
+    /// Held for as long as the engine is open.
+    _engine_memory: Option<Reservation>,
 }
 
 impl Data for Store {
@@ -76,7 +79,7 @@ impl Data for Store {
 
     fn open(config: &Config, clients: &Arc<Clients>) -> Result<Arc<Self>, ServerError> {
         let memory = config.clients.memory_budget();
-        let options = memory.engine_options(Deployment::Standalone, config.cache_mib);
+        let options = memory.engine_options(clients.settings().memory(), config.cache_mib);
         let opened = open::open(
             config.engine,
             &config.data_dir,
@@ -126,14 +129,16 @@ impl Store {
     ) -> Result<Arc<Self>, ServerError> {
         let engine = opened.engine;
         if engine.kind() != EngineKind::Kvs {
-            if config.clients.max_memory_policy != Policy::NoEviction {
+            let options = &config.clients;
+            if options.max_memory_policy != Policy::NoEviction || options.max_data_size != 0 {
                 return Err(ServerError::Eviction(engine.kind()));
             }
             clients.settings().forbid_memory_limit();
         }
 
         let time = ClockUpdater::resume(Arc::clone(&engine))?;
-        let local = Arc::new(LocalState::load(engine.latest())?);
+        let local =
+            Arc::new(LocalState::load(engine.latest())?.within(clients.settings().memory()));
         let running_scripts = RunningScripts::default();
         let executor = Executor::new(Arc::clone(&local), 0, executor::coarse_time)
             .listed_in(running_scripts.clone());
@@ -161,6 +166,7 @@ impl Store {
             running_scripts,
             outbox: Outbox::default(),
             committing: Mutex::new(thread),
+            _engine_memory: opened.memory,
         };
         store.local.set_host(&store.host);
         Ok(Arc::new(store))

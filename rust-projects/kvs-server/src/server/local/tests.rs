@@ -67,6 +67,7 @@ impl TestServer {
             engine: Arc::new(engine.clone()),
             stats: Box::new(|| None),
             checkpoint: None,
+            memory: None,
         };
         let (stop, stopped) = oneshot::channel::<()>();
         let (blocking, mut blocks) = mpsc::unbounded_channel::<Box<dyn FnOnce() + Send>>();
@@ -422,7 +423,7 @@ fn queue_can_be_drained_on_a_full_disk() {
 fn large_requests_do_not_outrun_eviction() {
     let disk = FaultFs::new();
     let engine = open_engine(&disk, SyncPolicy::Never);
-    let options = &["--max-memory=1mb", "--max-memory-policy=allkeys-lru"];
+    let options = &["--max-data-size=1mb", "--max-memory-policy=allkeys-lru"];
     let server = TestServer::start_on(disk, engine, options);
     let mut client = server.client();
     for round in 0..2 {

@@ -135,7 +135,6 @@ fn events(page: &mut Page, metrics: &Metrics) {
         counter "kvs_deadlocks_total" "Lock requests that were refused because of a deadlock." = metrics.deadlocks.get();
         gauge "kvs_lock_waiters" "Requests that are waiting for a lock." = metrics.lock_waiters.load(Relaxed);
         counter "kvs_tso_timestamps_total" "Timestamps given to clients; only the leader gives them." = metrics.timestamps.get();
-        counter "kvs_requests_rejected_total" "Requests that this node refused because its queue was full. They are also counted in kvs_requests_total." = metrics.requests_rejected.get();
     }
 }
 

@@ -39,6 +39,11 @@ pub(super) enum Failure {
     /// The disks have too little space for the changes.
     #[error("{}", Refused::DiskFull)]
     DiskFull,
+    /// The index has used up its part of the memory budget, and the changes add keys.
+    #[error(
+        "the keys have used up the node's memory budget: delete keys, or give the nodes more memory"
+    )]
+    MemoryFull,
     /// The changes are larger than [`MAX_CHANGE_BYTES`]. Contains their size in bytes.
     #[error("the request changes {0} bytes, but a log entry can have at most {max}: write fewer keys at a time", max = MAX_CHANGE_BYTES)]
     TooLarge(usize),

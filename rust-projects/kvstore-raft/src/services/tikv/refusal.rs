@@ -44,7 +44,8 @@ pub(super) fn write_failure<T: Reply>(
             };
             (RequestOutcome::Busy, error)
         }
-        Failure::DiskFull => {
+        // TiKV has no error for memory, and clients back off after this one.
+        Failure::DiskFull | Failure::MemoryFull => {
             let error = errorpb::Error {
                 message: failure.to_string(),
                 disk_full: Some(errorpb::DiskFull::default()),
@@ -71,7 +72,7 @@ impl From<Failure> for Status {
                 Code::Unavailable
             }
             Failure::Unknown => Code::Unknown,
-            Failure::DiskFull => Code::ResourceExhausted,
+            Failure::DiskFull | Failure::MemoryFull => Code::ResourceExhausted,
             Failure::Refused(_) | Failure::TimestampNotIssued(_) => Code::FailedPrecondition,
             Failure::Deadlock(_) => Code::Aborted,
             Failure::Invalid(_) | Failure::TooLarge(_) => Code::InvalidArgument,

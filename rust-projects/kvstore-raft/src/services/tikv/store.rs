@@ -644,6 +644,16 @@ impl Store {
         // it.
         Limits::default().check(&batch)?;
 
+        let adds_keys = || {
+            batch
+                .ops()
+                .iter()
+                .any(|op| matches!(op, storage::Op::Put { .. }))
+        };
+        if !frees_space && self.inbox.is_memory_exhausted() && adds_keys() {
+            return Err(Failure::MemoryFull);
+        }
+
         let deadline = Instant::now() + REQUEST_TIMEOUT;
         let Ok(_permit) = timeout_at(deadline, self.inbox.permit(bytes)).await else {
             return Err(Failure::Busy);

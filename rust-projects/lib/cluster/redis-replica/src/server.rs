@@ -12,6 +12,7 @@ use replica::{
     Actions, Client, Event, Job, JobResult, Now, PeerMessage, Replica, StateMachineError,
 };
 use resp::Reply;
+use storage::pool::MemoryPool;
 
 use crate::reads::{Read, ReadOutcome, ReadQueue, SHORT_BYTES, Tier, WaitingReads};
 use crate::snapshot::{applied_snapshot, error_reply};
@@ -129,7 +130,8 @@ impl std::ops::Deref for RedisReplica {
 
 impl RedisReplica {
     /// Wraps a replica that was just opened. `budget` limits each request. Up to `read_threads`
-    /// long reads run at a time. All scripts are listed in `running_scripts`.
+    /// long reads run at a time. All scripts are listed in `running_scripts`. Requests take their
+    /// memory from the pool `memory`.
     ///
     /// # Errors
     /// The engine cannot be read.
@@ -138,9 +140,10 @@ impl RedisReplica {
         budget: Budget,
         read_threads: usize,
         running_scripts: RunningScripts,
+        memory: &Arc<MemoryPool>,
     ) -> Result<Self> {
         Ok(Self {
-            local: load_local_state(&replica)?,
+            local: load_local_state(&replica, memory)?,
             replica,
             memory_limit: None,
             keyspace_events: KeyspaceEvents::default(),
@@ -196,7 +199,7 @@ impl RedisReplica {
         if let Some(write) = &actions.write
             && write.snapshot.is_some()
         {
-            self.local = load_local_state(&self.replica)?;
+            self.local = load_local_state(&self.replica, self.local.memory())?;
         }
         self.local.limit_memory(self.memory_limit);
         self.local
@@ -520,11 +523,11 @@ impl RedisReplica {
     }
 }
 
-fn load_local_state(replica: &Replica) -> Result<Arc<LocalState>> {
+fn load_local_state(replica: &Replica, memory: &Arc<MemoryPool>) -> Result<Arc<LocalState>> {
     let loaded = LocalState::load(replica.machine().engine().latest());
     // The default state is slower, but right for any data.
     let state = loaded.or_else(|error| error_reply(error).map(|_| LocalState::default()));
-    Ok(Arc::new(state?))
+    Ok(Arc::new(state?.within(memory)))
 }
 
 fn decode(replies: Vec<u8>) -> Answer {

@@ -21,6 +21,9 @@ const MIN_ENTRY_LIMIT_BYTES: usize = 33 << 20;
 /// Maximum size of the changes and the reply of one request together, in bytes, however large its
 /// budget is. The engine must accept its log entry and some earlier ones as one batch.
 pub const MAX_EFFECT_BYTES: usize = 896 << 20;
+/// Number of copies of a request's changes on the leader of three nodes: the log entry, its record
+/// for the disk, a message to each follower, and the engine's frame.
+const WRITE_COPIES: usize = 5;
 /// A job takes no further request once it has read and written this many bytes, or after this time.
 const JOB_BYTES: usize = 4 << 20;
 const JOB_TIME: Duration = Duration::from_millis(20);
@@ -35,6 +38,7 @@ const EXPIRY_STEPS: usize = 8;
 pub fn write_budget(mut budget: Budget) -> Budget {
     budget.limits.batch_bytes = budget.limits.batch_bytes.min(MAX_EFFECT_BYTES);
     budget.reply_bytes = budget.reply_bytes.min(budget.limits.batch_bytes);
+    budget.write_copies = WRITE_COPIES;
     budget
 }
 

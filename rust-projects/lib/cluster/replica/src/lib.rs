@@ -89,4 +89,4 @@ pub use state::machine::{StateMachine, ValueReader};
 pub use state::registry::Registry;
 pub use state::sessions::WINDOW;
 pub use state::snapshot::{Restore, Snapshot};
-pub use state::staging::{ReceivedSnapshot, SnapshotReceiver, Staging};
+pub use state::staging::{ReceivedSnapshot, SnapshotReceiver, Staging, StateWriter};

@@ -360,11 +360,11 @@ impl Server {
     fn install(&mut self, meta: &SnapshotMeta) -> Result<(), StateMachineError> {
         let staged = self.staged.take();
         let staged = staged.filter(|staged| staged.last() == meta.last);
-        self.machine
-            .install(staged.ok_or(StreamError::WrongState)?)?;
+        let staged = staged.ok_or(StreamError::WrongState)?;
 
-        // Drop the old snapshot. It is older than the new one, and belongs to the replaced engine.
+        // The old snapshot is older than the new one, and would keep the replaced engine in memory.
         self.snapshot = None;
+        self.machine.install(staged)?;
         self.to_apply.clear();
         self.apply_again = None;
         Ok(())

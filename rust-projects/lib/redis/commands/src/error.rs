@@ -12,6 +12,11 @@ pub enum Error {
     /// whole transaction or script.
     #[error("{0}")]
     OverBudget(String),
+    /// A request needs more memory than these bytes, which are all that the server has free.
+    #[error(
+        "the request needs more than the {} MiB of memory that are free; nothing was done. {SMALLER_STEPS}", .0 >> 20
+    )]
+    TooLittleMemory(u64),
     /// A script or a transaction has exceeded [`crate::ScriptLimits::time`].
     #[error(
         "the request took more than {} ms, and was stopped; nothing was done, do less at a time or raise --max-script-time-ms", .0.as_millis()
@@ -119,7 +124,10 @@ impl Error {
     pub fn exceeds_budget(&self) -> bool {
         matches!(
             self,
-            Self::OverBudget(_) | Self::Timeout(_) | Self::ScriptStopped(_)
+            Self::OverBudget(_)
+                | Self::TooLittleMemory(_)
+                | Self::Timeout(_)
+                | Self::ScriptStopped(_)
         )
     }
 
@@ -178,3 +186,7 @@ pub(crate) const STRING_TOO_LONG: &str =
 
 /// The error for a request that would add data above the memory limit.
 pub const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory > 'maxmemory'.";
+
+/// The advice for a request that needs too much memory. It must work on a full store.
+pub const SMALLER_STEPS: &str =
+    "Work in batches, such as 1000 jobs at a time; DEL and FLUSHDB delete data of any size";

@@ -1,12 +1,13 @@
 //! The limits on one request, and the reader that counts its work.
 
 use std::cell::Cell;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use bytes::Bytes;
 use commands::clock::StoreTime;
-use commands::{Error, Result, ScriptLimits, keyspace};
+use commands::{Error, RequestMemory, Result, ScriptLimits, keyspace};
 use storage::{Direction, Entries, KeyRange, Keys, Limits, Reader, Usage};
 
 use crate::Request;
@@ -24,6 +25,8 @@ pub struct Budget {
     pub limits: Limits,
     /// Maximum memory of the reply, in bytes.
     pub reply_bytes: usize,
+    /// Number of copies that the backend makes of the changes, on their way to the disk.
+    pub write_copies: usize,
     /// Maximum number of bytes to read. Each record counts as its size plus 256 bytes.
     pub read_bytes: usize,
     /// Time after which the request may read no further record.
@@ -42,6 +45,7 @@ impl Default for Budget {
         Self {
             limits: Limits::default(),
             reply_bytes: usize::MAX,
+            write_copies: 1,
             read_bytes: usize::MAX,
             read_time: None,
             scripts: ScriptLimits::default(),
@@ -125,6 +129,9 @@ fn exceeded(limit: std::fmt::Arguments<'_>) -> Error {
 /// Counts the reads of one request.
 pub(crate) struct Meter<'a> {
     budget: &'a Budget,
+    memory: &'a RequestMemory<'a>,
+    /// The memory that was free when the request needed more, in bytes.
+    lacked_memory: OnceLock<u64>,
     deadline: Option<Duration>,
     /// Atomic only because scans are `Send`. A request runs on one thread.
     read_bytes: AtomicUsize,
@@ -144,7 +151,19 @@ impl Meter<'_> {
         if total > self.budget.read_bytes || is_late {
             return Err(storage::Error::TooSlow);
         }
-        Ok(())
+
+        self.note(self.memory.check())
+    }
+
+    /// Turns the result of a check of the memory into that of a read.
+    #[inline]
+    fn note(&self, checked: Result<()>) -> storage::Result<()> {
+        checked.map_err(|error| {
+            if let Error::TooLittleMemory(free_bytes) = error {
+                let _ = self.lacked_memory.set(free_bytes);
+            }
+            storage::Error::TooSlow
+        })
     }
 
     /// Adds the budget's advice to an error about its limits.
@@ -159,6 +178,8 @@ impl Meter<'_> {
     fn name_limit(&self, error: Error) -> Error {
         if !matches!(error, Error::Storage(storage::Error::TooSlow)) {
             error
+        } else if let Some(&free_bytes) = self.lacked_memory.get() {
+            Error::TooLittleMemory(free_bytes)
         } else if self.read_bytes() > self.budget.read_bytes {
             exceeded(format_args!(
                 "read more than {} bytes",
@@ -183,9 +204,16 @@ pub(crate) struct Metered<'a> {
 
 impl<'a> Metered<'a> {
     #[inline]
-    pub(crate) fn new(reader: &'a dyn Reader, now: StoreTime, budget: &'a Budget) -> Self {
+    pub(crate) fn new(
+        reader: &'a dyn Reader,
+        now: StoreTime,
+        budget: &'a Budget,
+        memory: &'a RequestMemory<'a>,
+    ) -> Self {
         let meter = Meter {
             budget,
+            memory,
+            lacked_memory: OnceLock::new(),
             deadline: budget
                 .read_time
                 .map(|time| (budget.clock)().saturating_add(time)),
@@ -265,6 +293,14 @@ impl Reader for Metered<'_> {
     }
 
     fn value_lens(&self, range: &KeyRange) -> storage::Result<Vec<(Bytes, usize)>> {
+        // The keys are loaded all at once, so reserve their memory first. On a remote store,
+        // counting them would take as long as loading them.
+        let memory = self.meter.memory;
+        if memory.has_local_index() {
+            let keys = self.reader.count_keys(range)? as usize;
+            self.meter.note(memory.check_with(keys * RECORD_BYTES))?;
+        }
+
         let lens = self.reader.value_lens(range)?;
         for (key, _) in &lens {
             self.meter.count(key.len())?;

@@ -6,16 +6,22 @@ use commands::clock::StoreTime;
 use commands::eviction::Reserve;
 use commands::keyspace::{self, EXPIRY_STEP_BYTES, Swept};
 use commands::messages::Message;
-use commands::{CommandKind, Context, LocalState, OUT_OF_MEMORY, Result, Scripts, StagedChanges};
+use commands::{
+    CommandKind, Context, LocalState, OUT_OF_MEMORY, RequestMemory, Result, Scripts, StagedChanges,
+};
 use resp::Reply;
 use storage::{Batch, Op, Reader};
 
 use crate::budget::Metered;
 use crate::request::{Body, Call};
-use crate::{Budget, Request, Watcher, watch};
+use crate::{Budget, Request, Watcher, watch, workers};
 
 /// Maximum number of keys that one [`Request::expire`] removes.
 pub(crate) const EXPIRY_STEP_KEYS: usize = 128;
+
+/// Below the memory limit, a write of at most this many changes and bytes cannot reach the ceiling.
+const SMALL_WRITE_CHANGES: usize = 4096;
+const SMALL_WRITE_BYTES: usize = 1 << 20;
 
 /// If set, replaces [`View::now`] in the whole process, so that scenarios with TTLs get the same
 /// replies from every backend. Release builds do not have it.
@@ -103,12 +109,9 @@ impl Effects {
     }
 
     /// Accounts for the changes that `request` has added to the batch from the index `start` on,
-    /// and moves its messages out of the batch. Fails if the changes exceed `budget`.
+    /// which have `written_bytes`, and moves its messages out of the batch.
     #[inline]
-    fn finish_request(&mut self, request: &Request, start: usize, budget: &Budget) -> Result<()> {
-        let written_bytes = size(&self.batch.ops()[start..]);
-        // A single command checks the size of its reply itself, before it builds the reply.
-        budget.check_size(0, written_bytes)?;
+    fn finish_request(&mut self, request: &Request, start: usize, written_bytes: usize) {
         self.written_bytes += written_bytes;
 
         let takes_element = self.batch.frees_space();
@@ -123,7 +126,6 @@ impl Effects {
             let message = Message::own_changes(id, changes);
             self.messages.extend(message.encode());
         }
-        Ok(())
     }
 
     fn count_expired(&mut self, swept: Swept) -> Reply {
@@ -152,7 +154,8 @@ pub fn execute(
         ..*view
     };
 
-    let reader = Metered::new(view.reader, view.now, budget);
+    let memory = RequestMemory::new(view.local.memory());
+    let reader = Metered::new(view.reader, view.now, budget, &memory);
     let user = match &request.user {
         None => None,
         Some(user) => match user.current(view.reader)? {
@@ -166,6 +169,7 @@ pub fn execute(
         limits: budget.limits,
         scripts: view.scripts,
         max_reply_bytes: budget.reply_bytes,
+        memory: Some(&memory),
         is_full: request.writes() && view.local.is_full(),
         database: request.database,
         user: user.as_deref(),
@@ -182,7 +186,18 @@ pub fn execute(
         run(&request.body, &context, view.watcher, budget, effects)
     };
     let result = result.and_then(|reply| {
-        effects.finish_request(request, start, budget)?;
+        if effects.batch.len() > start {
+            let written_bytes = size(&effects.batch.ops()[start..]);
+            // A single command checks the size of its reply itself, before it builds the reply.
+            budget.check_size(0, written_bytes)?;
+            memory.check_with(budget.write_copies * written_bytes)?;
+
+            if exceeds_ceiling(request, view, &effects.batch, start, written_bytes)? {
+                effects.batch.truncate(start);
+                return Ok(Reply::error(OUT_OF_MEMORY));
+            }
+            effects.finish_request(request, start, written_bytes);
+        }
         Ok(reply)
     });
 
@@ -195,6 +210,29 @@ pub fn execute(
         effects.batch.truncate(start);
         reader.meter.explain(error)
     })
+}
+
+/// Returns true if a client's request must be rejected, because it takes the data beyond the
+/// ceiling that even exempt commands have. Its changes have `written_bytes`, and begin at the index
+/// `start` of `batch`.
+#[inline]
+fn exceeds_ceiling(
+    request: &Request,
+    view: &View<'_>,
+    batch: &Batch,
+    start: usize,
+    written_bytes: usize,
+) -> Result<bool> {
+    let changes = &batch.ops()[start..];
+    let is_small = changes.len() <= SMALL_WRITE_CHANGES && written_bytes <= SMALL_WRITE_BYTES;
+    if (is_small && !view.local.is_full()) || request.calls().is_empty() {
+        return Ok(false);
+    }
+
+    let growth = view.local.growth_beyond_ceiling(view.reader, changes)?;
+    let is_exhausted = view.local.is_exhausted();
+    Ok(growth
+        .is_some_and(|growth| !workers::may_pass_ceiling(request, batch, growth, is_exhausted)))
 }
 
 /// Executes the first of `requests` and some of the following ones, and discards the results. The
@@ -229,10 +267,7 @@ pub fn warm_up(requests: &[Request], view: &View<'_>, budget: &Budget) {
     });
 }
 
-/// Runs a request slightly above the memory limit, where only the workers of a queue may add data.
-///
-/// Workers use the same commands as producers, so the request first runs without the limit. Unless
-/// its outcome is a worker's, it is discarded, and runs again under the rules of Redis.
+/// Runs a request slightly above the memory limit, where only [`workers`] may add data.
 #[cold]
 fn run_on_reserve(
     request: &Request,
@@ -250,48 +285,19 @@ fn run_on_reserve(
         let start = effects.batch.len();
         let reply = run(body, &unlimited, watcher, budget, effects)?;
 
-        let takes_element = effects.batch.frees_space();
-        let changes = &effects.batch.ops()[start..];
-        if takes_element
-            || changes.is_empty()
-            || is_bookkeeping(request, &reply, changes, context.local.reserve())
-        {
+        if workers::may_use_reserve(
+            request,
+            &reply,
+            &effects.batch,
+            start,
+            context.local.reserve(),
+        ) {
             return Ok(reply);
         }
         effects.batch.truncate(start);
     }
 
     run(body, context, watcher, budget, effects)
-}
-
-/// Returns true if a request looks like a worker's record of its own state, or of a job's.
-fn is_bookkeeping(request: &Request, reply: &Reply, changes: &[Op], reserve: Reserve) -> bool {
-    let names = || request.calls().iter().map(|call| call.id.name());
-    if names().any(|name| matches!(name, "LPUSH" | "RPUSH")) {
-        return false;
-    }
-
-    let puts = || {
-        changes.iter().filter_map(|op| match op {
-            Op::Put { key, value } => Some((key, value)),
-            Op::Delete { .. } | Op::DeleteRange { .. } => None,
-        })
-    };
-
-    // Locks and heartbeats expire.
-    let has_ttl = puts().any(|(key, value)| keyspace::expiry_in(key, value).is_some());
-
-    // A job's status is overwritten. HSET replies with the number of new fields.
-    let overwrites_fields = names().eq(["HSET"]) && *reply == Reply::Integer(0);
-
-    // A popped job is lost unless the worker can register it as unacknowledged, or for a retry.
-    // Producers schedule jobs in the same way, so such writes get only half of the reserve.
-    let mut are_tables = puts()
-        .filter_map(|(key, value)| keyspace::describes_table(key, value))
-        .peekable();
-    let registers = are_tables.peek().is_some() && are_tables.all(|is_table| is_table);
-
-    has_ttl || overwrites_fields || (registers && reserve == Reserve::Ample)
 }
 
 #[inline(always)]
@@ -387,6 +393,7 @@ fn run_transaction(
             _ => commands::execute(&command, &context, &mut command_batch)?,
         };
         database = command.database_after(&reply, &context);
+        context.check_memory()?;
 
         changes.take(&mut command_batch);
         reply_bytes += reply.memory_bytes();

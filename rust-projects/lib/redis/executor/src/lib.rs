@@ -40,6 +40,7 @@ mod request;
 mod scripting;
 mod serial;
 mod watch;
+mod workers;
 
 pub use blocking::Stage;
 pub use budget::Budget;

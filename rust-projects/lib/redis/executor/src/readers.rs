@@ -94,10 +94,11 @@ impl Readers {
     ) -> Result<Reply> {
         let mut share = *budget;
         share.reply_bytes /= self.threads;
+        share.scripts = share.scripts.within(view.local.memory());
         share.scripts.memory_bytes /= self.threads;
 
         match self.execute(request, view, &share, effects) {
-            Err(Error::OverBudget(_) | Error::ScriptStopped(_)) => {
+            Err(Error::OverBudget(_) | Error::ScriptStopped(_) | Error::TooLittleMemory(_)) => {
                 let _exclusive = lock(&self.large_read);
                 self.execute(request, view, budget, effects)
             }

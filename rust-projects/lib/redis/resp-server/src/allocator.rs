@@ -3,18 +3,25 @@
 #![allow(unsafe_code, reason = "an allocator has no safe interface")]
 
 use std::alloc::{GlobalAlloc, Layout};
-use std::thread;
-use std::time::Duration;
+use std::ffi::c_long;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use libmimalloc_sys as mimalloc;
+use storage::pool::{ROUNDING_BYTES, count_allocation};
 
 /// Alignment that `mi_malloc` guarantees for blocks of at least this size (`MI_MAX_ALIGN_SIZE`).
 const NATURAL_ALIGNMENT: usize = 16;
-/// Interval at which [`return_free_memory`] asks the allocator.
-const COLLECT_INTERVAL: Duration = Duration::from_millis(250);
+/// The option `mi_option_purge_delay`, which the bindings lack, and its default in milliseconds.
+const PURGE_DELAY: mimalloc::mi_option_t = 15;
+const PURGE_DELAY_MS: c_long = 1000;
+/// The option `mi_option_page_max_reclaim`, and the value for it: a number of pages for each thread
+/// and size class.
+const PAGE_MAX_RECLAIM: mimalloc::mi_option_t = 41;
+const OWNED_PAGES: c_long = 8;
 
 /// mimalloc as a global allocator. Unlike the crate `mimalloc`, it takes the slower path for
-/// aligned allocations only if a layout needs it.
+/// aligned allocations only if a layout needs it. It also counts the memory of each thread, which
+/// is how [`commands::RequestMemory`] knows that of a request.
 #[derive(Debug)]
 pub struct Allocator;
 
@@ -23,11 +30,18 @@ fn is_naturally_aligned(size: usize, alignment: usize) -> bool {
     alignment <= NATURAL_ALIGNMENT && alignment <= size
 }
 
+/// Returns the number of bytes that count for a block of `size` bytes.
+#[inline]
+fn counted(size: usize) -> i64 {
+    size as i64 + ROUNDING_BYTES
+}
+
 // SAFETY: mimalloc is thread-safe, and returns null or a block of the requested size. Each method
 // requests the alignment too, unless every block of this size has it.
 unsafe impl GlobalAlloc for Allocator {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        count_allocation(counted(layout.size()));
         // SAFETY: The alignment of a layout is a power of two.
         unsafe {
             if is_naturally_aligned(layout.size(), layout.align()) {
@@ -40,43 +54,71 @@ unsafe impl GlobalAlloc for Allocator {
 
     #[inline]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
+        count_allocation(counted(layout.size()));
         // SAFETY: The alignment of a layout is a power of two.
         unsafe { mimalloc::mi_zalloc_aligned(layout.size(), layout.align()).cast() }
     }
 
     #[inline]
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
+        count_allocation(counted(size) - counted(layout.size()));
         // SAFETY: The caller guarantees that `block` is a live block of this allocator.
         unsafe { mimalloc::mi_realloc_aligned(block.cast(), size, layout.align()).cast() }
     }
 
     #[inline]
-    unsafe fn dealloc(&self, block: *mut u8, _: Layout) {
+    unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
+        count_allocation(-counted(layout.size()));
         // SAFETY: The caller guarantees that `block` is a live block of this allocator.
         unsafe { mimalloc::mi_free(block.cast()) }
     }
 }
 
-/// Starts a thread that returns memory to the operating system once it has been free for a second.
+/// Limits the number of pages that a thread takes back when it frees one of their blocks.
+///
+/// Only its owner can return a page. So an idle thread would keep all pages whose other blocks
+/// compaction or defragmentation frees later.
+pub(crate) fn limit_owned_pages() {
+    // SAFETY: As in `keep_free_pages`.
+    unsafe { mimalloc::mi_option_set(PAGE_MAX_RECLAIM, OWNED_PAGES) };
+}
+
+/// Returns the pages whose delay has passed to the operating system.
 ///
 /// mimalloc does this only while it allocates or frees. So an idle server would keep all memory
 /// that its last compaction has used.
-pub fn return_free_memory() {
-    let collect = || loop {
-        thread::sleep(COLLECT_INTERVAL);
-        // SAFETY: Any thread may call this function at any time. It touches only free memory.
-        unsafe { mimalloc::mi_collect(false) };
-    };
+pub(crate) fn return_free_pages() {
+    // SAFETY: Any thread may call this function at any time. It touches only free memory.
+    unsafe { mimalloc::mi_collect(false) };
+}
 
-    // Without the thread, the server only needs more memory.
-    let _ = thread::Builder::new()
-        .name("kvs-memory".into())
-        .spawn(collect);
+/// Chooses whether free pages stay resident for a second, which makes their reuse faster.
+pub(crate) fn keep_free_pages(keeps: bool) {
+    static KEEPS: AtomicBool = AtomicBool::new(true);
+    if KEEPS.swap(keeps, Ordering::Relaxed) == keeps {
+        return;
+    }
+
+    // SAFETY: A forced collection touches only free memory too. The option is one aligned word that
+    // other threads only read, and each of its values is valid at any time.
+    unsafe {
+        mimalloc::mi_collect(true);
+        mimalloc::mi_option_set(PURGE_DELAY, if keeps { PURGE_DELAY_MS } else { 0 });
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn option_numbers_match_the_defaults_of_the_library() {
+        // The second one is unlimited, and the limit for other threads' pages follows it.
+        let options = [PURGE_DELAY, PAGE_MAX_RECLAIM, PAGE_MAX_RECLAIM + 1];
+        // SAFETY: The numbers are within the table of options.
+        let values = options.map(|option| unsafe { mimalloc::mi_option_get(option) });
+        assert_eq!(values, [PURGE_DELAY_MS, -1, 32]);
+    }
 
     #[test]
     fn blocks_of_every_size_are_aligned() {

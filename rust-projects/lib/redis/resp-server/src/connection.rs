@@ -19,6 +19,7 @@ use resp::{Protocol, ProtocolError};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time;
 
+use crate::clients::{MEMORY_UNIT_BYTES, Overdraft};
 use crate::handler::Next;
 use crate::listener::Stream;
 use crate::loading::LoadingHandler;
@@ -57,6 +58,9 @@ pub(crate) struct Connection<'a, B: Backend> {
     restricted_bytes: usize,
     /// True once [`STOP_SILENCE`] has passed.
     has_gone_silent: bool,
+    overdraft: Option<Overdraft>,
+    /// The purpose under which the received requests count.
+    request_memory: Memory,
 }
 
 impl<'a, B: Backend> Connection<'a, B> {
@@ -80,6 +84,8 @@ impl<'a, B: Backend> Connection<'a, B> {
             read_size: ReadSize(IDLE_BUFFER_BYTES),
             restricted_bytes: 0,
             has_gone_silent: false,
+            overdraft: None,
+            request_memory: Memory::Requests,
         }
     }
 
@@ -134,6 +140,7 @@ impl<'a, B: Backend> Connection<'a, B> {
             self.report_memory();
             let received = self.requests.input.len();
             if !self.output.is_empty() {
+                self.end_overdraft(Memory::Requests);
                 self.send().await?;
             }
 
@@ -211,8 +218,19 @@ impl<'a, B: Backend> Connection<'a, B> {
     fn report_memory(&mut self) {
         let kept = self.output.capacity().min(BUSY_BUFFER_BYTES);
         let client = self.client;
-        client.set_memory(Memory::Requests, self.requests.memory_bytes());
+        client.set_memory(self.request_memory, self.requests.memory_bytes());
         client.set_memory(Memory::Replies, self.output.len().max(kept));
+    }
+
+    /// Passes the overdraft on, and counts the requests under `purpose` from now on.
+    #[inline]
+    fn end_overdraft(&mut self, purpose: Memory) {
+        self.overdraft = None;
+        if purpose != self.request_memory {
+            self.client.set_memory(self.request_memory, 0);
+            self.request_memory = purpose;
+            self.report_memory();
+        }
     }
 
     /// Appends the error reply for input that can't be parsed.
@@ -233,6 +251,11 @@ impl<'a, B: Backend> Connection<'a, B> {
     /// Waits for bytes from the client, or for a message to it. Returns false at the end of the
     /// stream, or when the server stops and the client is idle.
     async fn receive(&mut self, silence: Pin<&mut impl Future>) -> io::Result<bool> {
+        let is_slow = self.request_memory == Memory::SlowRequests;
+        if self.overdraft.is_none() && !is_slow && self.client.clients.backpressure.is_congested() {
+            Box::pin(self.wait_for_room()).await;
+        }
+
         let monitor = &self.client.monitor;
         let pipeline = self.handler.pipeline();
         let is_waiting = pipeline.is_some_and(Pipeline::is_waiting);
@@ -242,6 +265,11 @@ impl<'a, B: Backend> Connection<'a, B> {
 
         // Any client can get invalidations, because another one can redirect them.
         let event = self.client.next_event(alarm);
+        let expiry = self.overdraft.as_ref().map(|overdraft| overdraft.expires);
+        let overdraft_expires = async {
+            Box::pin(time::sleep_until(expiry?.into())).await;
+            Some(())
+        };
         let received = tokio::select! {
             biased;
             received = poll_fn(|context| self.poll_receive(context)) => received?,
@@ -253,11 +281,32 @@ impl<'a, B: Backend> Connection<'a, B> {
             }
             () = monitor.line_added.notified(), if monitor.is_on() => return Ok(true),
             () = event => return Ok(true),
+            Some(()) = overdraft_expires => {
+                self.end_overdraft(Memory::SlowRequests);
+                return Ok(true);
+            }
         };
+
+        if let Some(overdraft) = &mut self.overdraft {
+            overdraft.extend(received);
+        }
         if self.requests.is_restricted {
             self.restricted_bytes += received;
         }
         Ok(received > 0)
+    }
+
+    /// Frees the spare memory of the input buffer while requests exceed their share. In the middle
+    /// of a large request, also waits for permission to read on.
+    #[cold]
+    async fn wait_for_room(&mut self) {
+        self.read_size = ReadSize(IDLE_BUFFER_BYTES);
+        self.requests.release();
+        self.report_memory();
+
+        if self.requests.expected_bytes() >= MEMORY_UNIT_BYTES && !self.requests.is_restricted {
+            self.overdraft = self.client.clients.backpressure.admit().await;
+        }
     }
 
     /// Reads once from the client. Keeps no large buffer while the client is idle.

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use commands::eviction::MemoryLimit;
 use commands::keyspace::{KeyCount, Summary};
 use commands::{REDIS_VERSION, lookups};
+use storage::pool::Part;
 
 use crate::Clients;
 use crate::process::{Usage, system_memory_bytes};
@@ -74,10 +75,14 @@ impl Info<'_> {
             Err(error) => return self.set("Keyspace", "error", error),
         };
 
-        self.set("Memory", "used_memory_dataset", summary.used_bytes());
+        self.set(
+            "Memory",
+            "used_memory_dataset",
+            summary.footprint.data_bytes(),
+        );
         // Alerts for Redis expect `used_memory` to reach `maxmemory` when writes are rejected.
         if let Some(limit) = self.memory_limit {
-            self.set_used_memory(limit.charge(summary.usage).max(self.resident_bytes));
+            self.set_used_memory(limit.share_of_budget(&summary.footprint));
         }
 
         for KeyCount {
@@ -169,18 +174,19 @@ impl Clients {
         info.set("Clients", "maxclients", settings.max_connections());
 
         info.set_process();
-        info.set(
-            "Memory",
-            "mem_clients_normal",
-            stats.memory_bytes.load(Relaxed),
+        for part in Part::ALL {
+            let name = match part {
+                Part::Clients => "mem_clients_normal".to_owned(),
+                part => format!("mem_{}", part.name()),
+            };
+            info.set("Memory", &name, settings.memory().used(part));
+        }
+        info.set_memory("maxmemory", settings.memory_budget().bytes);
+        info.set_memory(
+            "max_data_size",
+            settings.get(Setting::MaxDataSize).cast_unsigned(),
         );
         let policy = settings.show(Setting::MaxMemoryPolicy);
-        let configured = settings.get(Setting::MaxMemory).cast_unsigned();
-        info.set_memory(
-            "maxmemory",
-            info.memory_limit
-                .map_or(configured, |limit| limit.max_bytes),
-        );
         info.set("Memory", "maxmemory_policy", policy);
 
         info.set("Persistence", "loading", 0);

@@ -1,56 +1,49 @@
-//! The memory budget of a server, and the shares that its parts take from it.
+//! The memory budget of a server, and the ceilings that follow from it.
 //!
-//! Each share is a ceiling, not an allocation. The budget affects only whether a request is
-//! accepted. In a cluster the leader decides that, and replicates the effects, so nodes with
-//! different budgets cannot diverge.
+//! ```text
+//!   0                                            pool.resident      pool.total       budget
+//!   |--------------- keys ---------------|--slack--|----requests-----|---overhead------|
+//!    the index and the LRU table          deleted   clients and       code, compaction,
+//!                                         keys and  scripts           the Raft log,
+//!                                         spare room                  fragmentation
+//! ```
+//!
+//! Only the limit on the keys rejects or evicts. Within the [pool](storage::pool), each part counts
+//! what it has allocated, and may borrow what the others leave free.
+//!
+//! The budget affects only whether a request is accepted. In a cluster the leader decides that, and
+//! replicates the effects, so nodes with different budgets cannot diverge.
 
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
-use commands::eviction::{MemoryLimit, Policy};
 use storage::kvs;
+use storage::pool::{Ceilings, MemoryPool};
 
 use crate::process::available_memory_bytes;
 
 const MIB: u64 = 1 << 20;
 const GIB: u64 = 1 << 30;
 
-/// Memory of a record in the engine's index, in bytes, if its key has about 40 bytes.
-const INDEX_ENTRY_BYTES: u64 = 128;
-/// Charge for the position of a key in the LRU order, in bytes.
-const LRU_ENTRY_BYTES: u64 = 384;
-/// Charge for each further byte of a long key in that order.
-const LRU_KEY_FACTOR: u64 = 3;
-
-/// Memory of the container or the machine in bytes; `None` if the system does not report it.
-static AVAILABLE_BYTES: LazyLock<Option<u64>> = LazyLock::new(available_memory_bytes);
+/// The smallest budget in bytes that covers the costs which do not shrink with it.
+const MIN_BYTES: u64 = 256 * MIB;
 /// The budget in bytes if neither the operator nor the system gives one.
 const FALLBACK_BYTES: u64 = 8 * GIB;
+/// Memory of the container or the machine in bytes; `None` if the system does not report it.
+static AVAILABLE_BYTES: LazyLock<Option<u64>> = LazyLock::new(available_memory_bytes);
 
 /// The way in which a server keeps its data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Deployment {
-    /// `kvs-server`, which has one engine.
+    /// `kvs-server`.
     Standalone,
-    /// `kvs-node`, which has two engines while it installs a snapshot.
+    /// `kvs-node`, which also needs memory for the Raft log and for its peers.
     Replicated,
-}
-
-impl Deployment {
-    /// Returns the ratio of the budget to the share of one index. All indexes together get half.
-    fn index_divisor(self) -> u64 {
-        match self {
-            Self::Standalone => 2,
-            Self::Replicated => 4,
-        }
-    }
 }
 
 /// The memory that a server may use.
 #[derive(Debug, Clone, Copy)]
 pub struct MemoryBudget {
-    /// The setting `maxmemory` in bytes, unless it is 0.
-    configured: Option<u64>,
-    /// The bytes that are divided into shares. They never exceed the available memory.
+    /// The whole budget. It never exceeds the available memory.
     pub(crate) bytes: u64,
 }
 
@@ -61,112 +54,115 @@ impl MemoryBudget {
         let configured = (max_memory != 0).then_some(max_memory);
         let least = configured.into_iter().chain(*AVAILABLE_BYTES).min();
         Self {
-            configured,
             bytes: least.unwrap_or(FALLBACK_BYTES),
         }
     }
 
-    /// Returns the default options of the engine, with its shares. `cache_mib` overrides the size
-    /// of the cache.
-    pub fn engine_options(self, deployment: Deployment, cache_mib: Option<u32>) -> kvs::Options {
+    /// Returns the default options of an engine that takes its memory from `pool`. `cache_mib`
+    /// overrides the maximum size of the cache.
+    pub fn engine_options(self, pool: &Arc<MemoryPool>, cache_mib: Option<u32>) -> kvs::Options {
         let defaults = kvs::Options::default();
-        let cache_bytes = cache_mib.map_or(self.bytes / 8, |mib| u64::from(mib) * MIB);
+        let cache_bytes = cache_mib.map_or(self.bytes / 4, |mib| u64::from(mib) * MIB);
         kvs::Options {
+            memory: Arc::clone(pool),
             cache_bytes: cache_bytes.try_into().unwrap_or(usize::MAX),
-            index_bytes: self.bytes / deployment.index_divisor(),
-            // The deleted keys of one segment and their compaction take up to eight times its size.
+            // Compacting a segment of very small records takes several times its size in memory.
             segment_bytes: (self.bytes / 128).clamp(MIB, defaults.segment_bytes),
             ..defaults
         }
     }
 
-    /// Returns the size at which the Raft log is compacted, in bytes. Very small entries take
-    /// three times their size in memory.
+    /// Returns the size at which the Raft log is compacted, in bytes.
+    #[inline]
     pub fn raft_log_bytes(self) -> u64 {
         (self.bytes / 32).clamp(MIB, 64 * MIB)
     }
 
-    /// Returns the share of all connections together, in bytes.
+    /// Returns the ceiling for all connections together, in bytes.
+    #[inline]
     pub(crate) fn client_bytes(self) -> usize {
         (self.bytes / 8).clamp(32 * MIB, GIB) as usize
     }
 
-    /// Returns the value for [`commands::ScriptLimits::memory_bytes`].
+    /// Returns the memory that the live keys may occupy, in bytes. A larger budget never has less.
     #[inline]
-    pub fn script_bytes(self) -> usize {
-        (self.bytes / 16).clamp(16 * MIB, GIB) as usize
+    pub fn key_bytes(self, deployment: Deployment) -> u64 {
+        let covering = self.covering_fixed_costs();
+        let key_bytes = covering.resident_bytes(deployment) / 6 * 5;
+        if self.bytes < MIN_BYTES {
+            key_bytes * self.bytes / MIN_BYTES
+        } else {
+            key_bytes
+        }
     }
 
-    /// Returns the limit on the data. Each record is charged so much that the data reaches the
-    /// limit before the index outgrows its share.
-    #[inline]
-    pub(crate) fn data_limit(self, deployment: Deployment, policy: Policy) -> MemoryLimit {
-        let lru_entries = u64::from(matches!(policy, Policy::AllKeysLru | Policy::VolatileLru));
-        MemoryLimit {
-            max_bytes: self.configured.unwrap_or(self.bytes),
-            policy,
-            record_bytes: INDEX_ENTRY_BYTES * deployment.index_divisor()
-                + lru_entries * LRU_ENTRY_BYTES,
-            // The allocator and the unused room in leaves add up to half of a key's length.
-            long_key_factor: deployment.index_divisor() * 3 / 2 + lru_entries * LRU_KEY_FACTOR,
-            charges_length: self.configured.is_some(),
+    /// Returns the limits of the pool. A budget below [`MIN_BYTES`] limits the keys, but leaves the
+    /// other parts as much memory as they need to work.
+    pub(crate) fn ceilings(self, deployment: Deployment) -> Ceilings {
+        let covering = self.covering_fixed_costs();
+        let fewer_keys = covering.key_bytes(deployment) - self.key_bytes(deployment);
+        Ceilings {
+            total: covering.pool_bytes(deployment) - fewer_keys,
+            resident: covering.resident_bytes(deployment) - fewer_keys,
         }
+    }
+
+    /// Returns the memory outside the pool that the process may hold for long, in bytes. The rest
+    /// of the overhead is a margin for short peaks.
+    pub(crate) fn overhead_bytes(self, deployment: Deployment) -> u64 {
+        if self.bytes < MIN_BYTES {
+            return u64::MAX;
+        }
+        self.bytes - self.pool_bytes(deployment) - (8 * MIB + self.bytes / 48)
+    }
+
+    #[inline]
+    fn covering_fixed_costs(self) -> Self {
+        Self {
+            bytes: self.bytes.max(MIN_BYTES),
+        }
+    }
+
+    /// Returns the budget without the overhead: the memory that no part counts.
+    #[inline]
+    fn pool_bytes(self, deployment: Deployment) -> u64 {
+        let process_bytes = 24 * MIB + self.bytes / 24;
+        let raft_bytes = match deployment {
+            Deployment::Standalone => 0,
+            // Very small entries take three times their size.
+            Deployment::Replicated => 16 * MIB + 3 * self.raft_log_bytes(),
+        };
+        self.bytes - process_bytes - raft_bytes
+    }
+
+    /// Returns the pool without the memory that is always left for requests.
+    #[inline]
+    fn resident_bytes(self, deployment: Deployment) -> u64 {
+        self.pool_bytes(deployment) - self.client_bytes() as u64 - 4 * MIB
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use storage::Usage;
-
     use super::*;
 
     #[test]
-    fn shares_of_a_node_fit_into_its_budget() {
-        for bytes in [256 * MIB, 512 * MIB, 2 * GIB, 8 * GIB, 64 * GIB] {
-            let budget = MemoryBudget {
-                configured: None,
-                bytes,
-            };
-            let engine = budget.engine_options(Deployment::Replicated, None);
-
-            let indexes = 2 * engine.index_bytes;
-            let compaction = 8 * engine.segment_bytes;
-            let log = 3 * budget.raft_log_bytes();
-            let buffers = engine.cache_bytes + budget.client_bytes() + budget.script_bytes();
-            assert!(
-                indexes + compaction + log + buffers as u64 <= bytes,
-                "{bytes}"
-            );
-        }
-    }
-
-    #[test]
-    fn keys_of_any_length_reach_the_limit_before_they_outgrow_the_index() {
-        let budget = MemoryBudget::new(0);
+    fn larger_budget_never_has_lower_ceilings() {
+        let sizes = (0..=40).flat_map(|power| [1 << power, 3 << power >> 1]);
         for deployment in [Deployment::Standalone, Deployment::Replicated] {
-            let limit = budget.data_limit(deployment, Policy::NoEviction);
-            let index_bytes = budget.engine_options(deployment, None).index_bytes;
+            let limits = Vec::from_iter(sizes.clone().map(|bytes| {
+                let budget = MemoryBudget { bytes };
+                let Ceilings { total, resident } = budget.ceilings(deployment);
+                let keys = budget.key_bytes(deployment);
 
-            for len in [1, 40, 41, 300, 60_000] {
-                let keys = limit.max_bytes / limit.charge(Usage::of_pair(&vec![0; len], 0));
-                assert!(keys * (len as u64 + 80) <= index_bytes, "{len}");
+                assert!(keys < resident && resident < total, "{bytes}");
+                assert!(total < bytes || bytes < MIN_BYTES, "{bytes}");
+                [keys, resident, total]
+            }));
+
+            for limit in 0..3 {
+                assert!(limits.is_sorted_by_key(|limits| limits[limit]));
             }
         }
-    }
-
-    #[test]
-    fn default_budget_limits_records_but_not_their_size() {
-        let budget = MemoryBudget::new(0);
-        let limit = budget.data_limit(Deployment::Standalone, Policy::NoEviction);
-        let fits = |keys, bytes| {
-            limit.charge(Usage {
-                keys,
-                bytes,
-                ..Usage::default()
-            }) <= limit.max_bytes
-        };
-
-        assert!(fits(1000, 100 * budget.bytes));
-        assert!(!fits(budget.bytes / INDEX_ENTRY_BYTES, 0));
     }
 }

@@ -40,6 +40,11 @@ impl Usage {
     }
 }
 
+/// Returns the resident memory of this process, in bytes; `None` if the system has no `/proc`.
+pub(crate) fn resident_bytes() -> Option<u64> {
+    size_field(&fs::read_to_string("/proc/self/status").ok()?, "VmRSS:")
+}
+
 /// Returns the memory of the machine, in bytes; `None` if the system has no `/proc`.
 pub(crate) fn system_memory_bytes() -> Option<u64> {
     size_field(&fs::read_to_string("/proc/meminfo").ok()?, "MemTotal:")

@@ -10,6 +10,8 @@ use crate::Client;
 /// Maximum buffer space for one read, in bytes. A read has more space only while a large argument
 /// arrives.
 pub(crate) const MAX_READ_BYTES: usize = 64 << 10;
+/// Maximum size of one read while a large argument arrives, so that backpressure can set in.
+const MAX_ARGUMENT_READ_BYTES: usize = 1 << 20;
 /// Maximum size of one read from a client without the password. Replies can be 30 times as large.
 const UNAUTHENTICATED_READ_BYTES: usize = 512;
 
@@ -56,7 +58,7 @@ impl Requests {
         if self.is_restricted {
             UNAUTHENTICATED_READ_BYTES
         } else {
-            usize::MAX
+            MAX_ARGUMENT_READ_BYTES
         }
     }
 
@@ -67,11 +69,23 @@ impl Requests {
     /// Frees the memory of executed requests if they take most of a large buffer. Call it when the
     /// handler holds no request.
     pub(crate) fn shrink(&mut self) {
+        if self.peak_bytes > 2 * MAX_READ_BYTES {
+            self.release();
+        }
+    }
+
+    /// Works like [`Requests::shrink`] for a buffer of any size.
+    pub(crate) fn release(&mut self) {
         let needed = self.needed_bytes();
-        if self.peak_bytes > 2 * MAX_READ_BYTES && needed < self.peak_bytes / 2 {
+        if needed < self.peak_bytes / 2 {
             self.parser.release_buffer(&mut self.input);
             self.peak_bytes = needed;
         }
+    }
+
+    /// Returns the size of the input once the current argument has arrived, in bytes.
+    pub(crate) fn expected_bytes(&self) -> usize {
+        self.needed_bytes() + self.parser.missing_bytes(&self.input)
     }
 
     /// Returns the next request; `None` if it has not arrived completely.

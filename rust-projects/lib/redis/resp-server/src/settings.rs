@@ -1,13 +1,15 @@
 //! The settings that CONFIG SET can change, under the names that Redis uses.
 
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use bytes::Bytes;
-use commands::eviction::{MemoryLimit, Policy};
+use commands::eviction::{MemoryLimit, Policy, Size};
 use commands::{KeyspaceEvents, ScriptLimits};
 use resp::Reply;
+use storage::pool::MemoryPool;
 
 use crate::config::size;
 use crate::{ClientOptions, Deployment, MemoryBudget, OpenFileLimitError, raise_open_file_limit};
@@ -23,6 +25,7 @@ const MAX_NAME_BYTES: usize = 64;
 pub(crate) enum Setting {
     MaxClients,
     MaxMemory,
+    MaxDataSize,
     MaxMemoryPolicy,
     SlowlogMicros,
     SlowlogEntries,
@@ -35,9 +38,10 @@ pub(crate) enum Setting {
 }
 
 impl Setting {
-    pub(crate) const ALL: [Self; 10] = [
+    pub(crate) const ALL: [Self; 11] = [
         Self::MaxClients,
         Self::MaxMemory,
+        Self::MaxDataSize,
         Self::MaxMemoryPolicy,
         Self::SlowlogMicros,
         Self::SlowlogEntries,
@@ -48,8 +52,9 @@ impl Setting {
         Self::ListNodeSize,
     ];
     /// The settings about the data, which must be the same on all nodes of a cluster.
-    pub(crate) const REPLICATED: [Self; 5] = [
+    pub(crate) const REPLICATED: [Self; 6] = [
         Self::MaxMemory,
+        Self::MaxDataSize,
         Self::MaxMemoryPolicy,
         Self::KeyspaceEvents,
         Self::MaxScriptSize,
@@ -60,6 +65,7 @@ impl Setting {
         match self {
             Self::MaxClients => "maxclients",
             Self::MaxMemory => "maxmemory",
+            Self::MaxDataSize => "max-data-size",
             Self::MaxMemoryPolicy => "maxmemory-policy",
             Self::SlowlogMicros => "slowlog-log-slower-than",
             Self::SlowlogEntries => "slowlog-max-len",
@@ -75,6 +81,7 @@ impl Setting {
         match self {
             Self::MaxClients => options.max_connections.into(),
             Self::MaxMemory => options.max_memory.cast_signed(),
+            Self::MaxDataSize => options.max_data_size.cast_signed(),
             Self::MaxMemoryPolicy => options.max_memory_policy as i64,
             Self::SlowlogMicros => i64::from(options.slowlog_ms) * 1000,
             Self::SlowlogEntries => DEFAULT_SLOWLOG_ENTRIES,
@@ -101,7 +108,9 @@ impl Setting {
 
         match self {
             Self::MaxClients | Self::MaxScriptMillis => number(1..=u32::MAX.into()),
-            Self::MaxMemory | Self::MaxScriptSize => Ok(size(text)?.cast_signed()),
+            Self::MaxMemory | Self::MaxDataSize | Self::MaxScriptSize => {
+                Ok(size(text)?.cast_signed())
+            }
             Self::MaxMemoryPolicy => {
                 let names = Policy::ALL.map(Policy::name);
                 let position = names
@@ -119,7 +128,9 @@ impl Setting {
     pub(crate) fn show(self, value: i64) -> String {
         match self {
             Self::MaxMemoryPolicy => Policy::ALL[value as usize].name().to_owned(),
-            Self::MaxMemory | Self::MaxScriptSize => value.cast_unsigned().to_string(),
+            Self::MaxMemory | Self::MaxDataSize | Self::MaxScriptSize => {
+                value.cast_unsigned().to_string()
+            }
             Self::KeyspaceEvents => KeyspaceEvents(value as u16).to_string(),
             _ => value.to_string(),
         }
@@ -136,6 +147,7 @@ pub struct Settings {
     other_connections: AtomicUsize,
     can_evict: AtomicBool,
     is_replicated: AtomicBool,
+    memory: Arc<MemoryPool>,
 }
 
 impl Settings {
@@ -148,14 +160,53 @@ impl Settings {
             other_connections: 0.into(),
             can_evict: true.into(),
             is_replicated: false.into(),
+            memory: MemoryPool::new(options.memory_budget().ceilings(Deployment::Standalone)),
         }
     }
 
-    /// Returns the limit on the size of the data, or `None` if the backend cannot enforce one.
+    /// Returns the memory that the parts of the server share. Its limits follow `maxmemory`.
+    pub fn memory(&self) -> &Arc<MemoryPool> {
+        &self.memory
+    }
+
+    /// Returns the current memory budget.
+    pub(crate) fn memory_budget(&self) -> MemoryBudget {
+        MemoryBudget::new(self.get(Setting::MaxMemory).cast_unsigned())
+    }
+
+    /// Returns the resident memory that the process may have besides its pool, in bytes. It is
+    /// unlimited if the engine does not count its own memory.
+    pub(crate) fn expected_overhead_bytes(&self) -> u64 {
+        if self.can_evict.load(Relaxed) {
+            self.memory_budget().overhead_bytes(self.deployment())
+        } else {
+            u64::MAX
+        }
+    }
+
+    /// Adapts the limits of the pool to the value `max_memory` of the setting.
+    fn resize_memory(&self, max_memory: i64) {
+        let ceilings = MemoryBudget::new(max_memory.cast_unsigned()).ceilings(self.deployment());
+        if self.memory.ceilings() != ceilings {
+            self.memory.set_ceilings(ceilings);
+        }
+    }
+
+    #[inline]
+    fn deployment(&self) -> Deployment {
+        if self.is_replicated() {
+            Deployment::Replicated
+        } else {
+            Deployment::Standalone
+        }
+    }
+
+    /// Returns the limits on the data, or `None` if the backend cannot enforce them.
     #[inline]
     pub fn memory_limit(&self) -> Option<MemoryLimit> {
         self.data_limit(
             self.get(Setting::MaxMemory),
+            self.get(Setting::MaxDataSize),
             self.get(Setting::MaxMemoryPolicy),
         )
     }
@@ -173,19 +224,29 @@ impl Settings {
         let value = |setting: Setting| {
             Ok(self.with_stored(setting, read(setting.name().as_bytes())?.as_deref()))
         };
-        Ok(self.data_limit(value(Setting::MaxMemory)?, value(Setting::MaxMemoryPolicy)?))
+        let max_memory = value(Setting::MaxMemory)?;
+        let max_data_size = value(Setting::MaxDataSize)?;
+        let policy = value(Setting::MaxMemoryPolicy)?;
+
+        self.resize_memory(max_memory);
+        Ok(self.data_limit(max_memory, max_data_size, policy))
     }
 
     #[inline]
-    fn data_limit(&self, max_memory: i64, policy: i64) -> Option<MemoryLimit> {
-        let deployment = if self.is_replicated() {
-            Deployment::Replicated
-        } else {
-            Deployment::Standalone
-        };
+    fn data_limit(&self, max_memory: i64, max_data_size: i64, policy: i64) -> Option<MemoryLimit> {
         let budget = MemoryBudget::new(max_memory.cast_unsigned());
-        let limit = budget.data_limit(deployment, Policy::ALL[policy as usize]);
-        self.can_evict.load(Relaxed).then_some(limit)
+        let max = Size {
+            memory: budget.key_bytes(self.deployment()),
+            data: match max_data_size.cast_unsigned() {
+                0 => u64::MAX,
+                bytes => bytes,
+            },
+        };
+        self.can_evict.load(Relaxed).then_some(MemoryLimit {
+            max,
+            budget_bytes: budget.bytes,
+            policy: Policy::ALL[policy as usize],
+        })
     }
 
     /// Returns the keyspace notifications that the server publishes.
@@ -230,11 +291,6 @@ impl Settings {
     /// Turns off the limit on the data, and lets CONFIG SET refuse eviction, because the backend
     /// does not know the size of its data.
     pub fn forbid_memory_limit(&self) {
-        if self.get(Setting::MaxMemory) != 0 {
-            tracing::warn!(
-                "--max-memory limits only clients and scripts: to limit the data, use the engine `kvs`"
-            );
-        }
         self.can_evict.store(false, Relaxed);
     }
 
@@ -242,6 +298,7 @@ impl Settings {
     /// servers.
     pub fn replicate(&self) {
         self.is_replicated.store(true, Relaxed);
+        self.resize_memory(self.get(Setting::MaxMemory));
     }
 
     pub(crate) fn is_replicated(&self) -> bool {
@@ -268,12 +325,23 @@ impl Settings {
     }
 
     pub(crate) fn set(&self, setting: Setting, value: i64) {
-        if self.values[setting as usize].swap(value, Relaxed) != value {
-            tracing::info!(
-                "CONFIG SET has changed {} to {}",
-                setting.name(),
-                setting.show(value)
-            );
+        if self.values[setting as usize].swap(value, Relaxed) == value {
+            return;
+        }
+        tracing::info!(
+            "CONFIG SET has changed {} to {}",
+            setting.name(),
+            setting.show(value)
+        );
+
+        if setting == Setting::MaxMemory {
+            self.resize_memory(value);
+            let available = MemoryBudget::new(0).bytes;
+            if value.cast_unsigned() > available {
+                tracing::warn!(
+                    "the memory budget stays at the {available} bytes of the container or the machine: give it more memory, and restart the server"
+                );
+            }
         }
     }
 
@@ -383,6 +451,9 @@ impl Settings {
             {
                 Err("eviction needs the engine `kvs`".to_owned())
             }
+            Setting::MaxDataSize if value != 0 && !self.can_evict.load(Relaxed) => {
+                Err("a limit on the data needs the engine `kvs`".to_owned())
+            }
             Setting::MaxClients
                 if self.possible_connections(value as usize).ok() != Some(value as usize) =>
             {
@@ -397,7 +468,7 @@ impl Settings {
 fn script_limits(value: impl Fn(Setting) -> i64) -> ScriptLimits {
     ScriptLimits {
         text_bytes: usize::try_from(value(Setting::MaxScriptSize)).unwrap_or(usize::MAX),
-        memory_bytes: MemoryBudget::new(value(Setting::MaxMemory).cast_unsigned()).script_bytes(),
         time: Duration::from_millis(value(Setting::MaxScriptMillis).cast_unsigned()),
+        ..ScriptLimits::default()
     }
 }

@@ -7,8 +7,10 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use commands::eviction::{MemoryLimit, Policy};
+use commands::keyspace::Footprint;
 use commands::{CommandId, OUT_OF_MEMORY, lookups};
 use storage::kvs;
+use storage::pool::{MemoryPool, Part};
 
 use crate::http::{Disk, Load};
 use crate::process::Usage;
@@ -185,8 +187,10 @@ impl Stats {
 pub struct StorageMetrics {
     /// The current memory limit.
     pub memory_limit: Option<MemoryLimit>,
-    /// The result of [`commands::keyspace::usage`].
-    pub records: Option<storage::Usage>,
+    /// The records of the data.
+    pub records: Option<Footprint>,
+    /// The memory that the parts of the server share.
+    pub memory: Option<Arc<MemoryPool>>,
     /// The file system of the data directory.
     pub disk: Option<Disk>,
     /// The statistics of the engine `kvs`.
@@ -198,10 +202,20 @@ impl StorageMetrics {
     pub fn add_to(&self, page: &mut Page) {
         if let (Some(limit), Some(records)) = (self.memory_limit, self.records) {
             crate::values! { page;
-                gauge "kvs_memory_limit_bytes" "The setting maxmemory, or else the memory of the container or the machine." = limit.max_bytes;
-                gauge "kvs_memory_budget_bytes" "The memory limit, but at most the memory of the container or the machine." = crate::MemoryBudget::new(limit.max_bytes).bytes;
-                gauge "kvs_memory_charged_bytes" "Size of the data as the memory limit counts it." = limit.charge(records);
+                gauge "kvs_memory_limit_bytes" "The memory budget: the setting maxmemory, but at most the memory of the container or the machine." = limit.budget_bytes;
+                gauge "kvs_memory_charged_bytes" "The part of the budget that the keys take. At the limit, the server rejects or evicts." = limit.share_of_budget(&records);
+                gauge "kvs_data_size_bytes" "Size of the keys and values, as the setting max-data-size counts it." = records.data_bytes();
+                gauge "kvs_data_size_limit_bytes" "The setting max-data-size; 0 for no limit." = if limit.max.data == u64::MAX { 0 } else { limit.max.data };
                 gauge "kvs_memory_eviction_enabled" "1 if the server evicts keys at the memory limit; 0 if it rejects writes." = u8::from(limit.policy != Policy::NoEviction);
+            }
+        }
+        if let Some(memory) = &self.memory {
+            let allocated = page.gauge(
+                "kvs_memory_allocated_bytes",
+                "Memory that each part of the server has allocated.",
+            );
+            for part in Part::ALL {
+                allocated.series(&[("part", part.name())], memory.used(part) as f64);
             }
         }
         if let Some(disk) = &self.disk {

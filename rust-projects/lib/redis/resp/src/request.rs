@@ -263,11 +263,15 @@ impl RequestParser {
             self.oversized = false;
         }
 
-        let missing = match self.state {
+        stream::reserve(buf, self.missing_bytes(buf));
+    }
+
+    /// Returns the number of bytes that `buf` lacks to complete the current argument.
+    pub fn missing_bytes(&self, buf: &[u8]) -> usize {
+        match self.state {
             State::Body { len, .. } => (len + CRLF_BYTES).saturating_sub(buf.len()),
             _ => 0,
-        };
-        stream::reserve(buf, missing);
+        }
     }
 
     fn advance(&mut self, buf: &mut BytesMut) -> Result<Option<Request>, ProtocolError> {

@@ -20,6 +20,8 @@ const MIN_BULK_DELETIONS: usize = 4;
 pub(in crate::kvs) struct Cursor<'a> {
     index: &'a Index,
     path: Option<Path>,
+    /// Number of keys that were visited to be changed.
+    changes: usize,
 }
 
 /// The nodes from the top to a leaf, and the position of each in its parent.
@@ -35,7 +37,16 @@ struct Path {
 
 impl<'a> Cursor<'a> {
     pub(in crate::kvs) fn new(index: &'a Index) -> Self {
-        Self { index, path: None }
+        Self {
+            index,
+            path: None,
+            changes: 0,
+        }
+    }
+
+    /// Ends the changes, and returns their number.
+    pub(in crate::kvs) fn finish(self) -> usize {
+        self.changes
     }
 
     /// Returns true if `key` belongs to the leaf of the last change.
@@ -84,6 +95,8 @@ impl<'a> Cursor<'a> {
         mut on_delete: impl FnMut(&[u8], Version),
     ) {
         let mut delete = |leaf: &Leaf, cell, record| {
+            self.changes += 1;
+
             // The scan has found the cell already, but its leaf may have been replaced since.
             let path = self
                 .path
@@ -137,6 +150,7 @@ impl<'a> Cursor<'a> {
         positions: impl Fn() -> Positions,
         change: impl Fn(&mut Path) -> Result<T, LeafFull>,
     ) -> T {
+        self.changes += 1;
         loop {
             if let Some(path) = &mut self.path {
                 path.move_to(key);

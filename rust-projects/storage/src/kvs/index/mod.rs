@@ -25,7 +25,8 @@
 //! # Limits
 //!
 //! It supports one writer at a time, which the engine's writer lock ensures. Nodes that become
-//! small are not rebalanced: they are merged with a neighbour, or removed when empty.
+//! small are not rebalanced: they are merged with a neighbour, or removed when empty. If
+//! memory is scarce, the leaves are [repacked](repack).
 //!
 //! # How a split stays invisible
 //!
@@ -38,6 +39,7 @@ mod cursor;
 mod head;
 mod leaf;
 mod node;
+mod repack;
 mod scan;
 mod version;
 mod view;
@@ -52,8 +54,10 @@ use bytes::Bytes;
 pub(super) use self::builder::Builder;
 pub(super) use self::cursor::Cursor;
 pub(super) use self::head::head;
+pub(crate) use self::leaf::entry_bytes;
 use self::leaf::{LEAF_MAX, LOADED_KEYS, Leaf, Split, fingerprint};
 use self::node::{MAX_KEPT_KEY, Mid, Top};
+pub(super) use self::repack::Repacked;
 pub(super) use self::scan::{Scan, ScanItem, ScanPart};
 pub(super) use self::version::{Found, Positions, ValueLocation, Version, Visibility};
 use self::view::LeafView;
@@ -92,9 +96,10 @@ impl fmt::Debug for Index {
     }
 }
 
+#[cfg(test)]
 impl Default for Index {
     fn default() -> Self {
-        Builder::default().finish()
+        Builder::new(&Arc::default()).finish()
     }
 }
 
@@ -979,7 +984,7 @@ mod tests {
             pinned_at in 2u64..3000,
         ) {
             let mut model = Model::new();
-            let mut builder = Builder::default();
+            let mut builder = Builder::new(&Arc::default());
             for i in 0..built {
                 let key = i.to_be_bytes();
                 builder.push(&key, Version::put(1, 1, 0, 1), 0);

@@ -24,7 +24,9 @@ macro_rules! subject {
 subject!(Memory, Memory, MemoryEngine, |_, _| Ok(MemoryEngine::new()));
 #[cfg(feature = "sled")]
 subject!(Sled, Sled, storage::SledEngine, Self::Engine::open);
-subject!(Fjall, Fjall, storage_fjall::FjallEngine, Self::Engine::open);
+subject!(Fjall, Fjall, storage_fjall::FjallEngine, |dir, policy| {
+    Self::Engine::open(dir, policy, 0)
+});
 subject!(Kvs, Kvs, LogEngine, |dir, policy| {
     LogEngine::open(dir, Options::default().with_sync(policy))
 });

@@ -11,6 +11,7 @@ mod examples;
 mod first;
 mod frameworks;
 mod lost;
+mod memory;
 mod metrics;
 mod protocol;
 mod redis_crate;

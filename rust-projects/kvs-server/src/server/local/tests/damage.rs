@@ -48,7 +48,7 @@ fn damaged_key_does_not_stop_the_expiry_of_other_keys() {
 
 #[test]
 fn damaged_key_does_not_stop_eviction() {
-    let options = &["--max-memory=5kb", "--max-memory-policy=allkeys-lru"];
+    let options = &["--max-data-size=5kb", "--max-memory-policy=allkeys-lru"];
     let server = start(None, options);
     let mut client = server.client();
     for number in 0..20 {

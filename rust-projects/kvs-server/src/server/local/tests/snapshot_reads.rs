@@ -148,7 +148,7 @@ fn endless_read_only_script_lets_writes_pass_until_killed() {
 }
 
 #[test]
-fn long_read_may_exceed_its_share_but_not_the_budget() {
+fn long_read_may_borrow_a_third_of_the_free_memory() {
     let (_server, mut client) = start();
     call(&mut client, "CONFIG SET maxmemory 256mb");
     let script = "local parts = {}
@@ -156,8 +156,8 @@ fn long_read_may_exceed_its_share_but_not_the_budget() {
         return #parts";
     let mut keep_parts = |count| test_support::call(&mut client, &["EVAL_RO", script, "0", count]);
 
-    assert_eq!(keep_parts("40"), Reply::Integer(40));
-    assert!(error_of(keep_parts("80")).contains("more than 16777216 bytes"));
+    assert_eq!(keep_parts("200"), Reply::Integer(200));
+    assert!(error_of(keep_parts("500")).contains("Work in batches"));
 }
 
 #[test]

@@ -32,7 +32,7 @@ fn applied(cluster: &mut Cluster, client: Client) -> bool {
 }
 
 #[test]
-fn requests_are_refused_at_the_uncommitted_bytes_limit() {
+fn requests_wait_at_the_uncommitted_bytes_limit() {
     let mut cluster = Cluster::new(|settings| settings.raft.max_uncommitted_bytes = 1000);
     let leader = cluster.leader();
     let follower = cluster.follower();
@@ -42,20 +42,21 @@ fn requests_are_refused_at_the_uncommitted_bytes_limit() {
 
     let large = cluster.write(leader, &set(2000));
     assert_eq!(cluster.answer(large), None);
+    let last_index = cluster.server(leader).core().last().index;
     let small = cluster.write(leader, "INCR count");
-    assert_eq!(cluster.answer(small), BUSY);
+    assert_eq!(cluster.answer(small), None);
     let forwarded = cluster.write(follower, "INCR count");
-    assert_eq!(cluster.answer(forwarded), BUSY);
+    assert_eq!(cluster.answer(forwarded), None);
+    assert_eq!(cluster.server(leader).core().last().index, last_index);
 
     for node in 1..=3 {
         cluster.release_disk(node);
     }
     cluster.advance_ms(1000);
-    assert!(applied(&mut cluster, large));
-    let again = cluster.write(follower, "INCR count");
-    cluster.advance_ms(1000);
-    assert!(applied(&mut cluster, again));
-    assert_count(&mut cluster, "1");
+    for request in [large, small, forwarded] {
+        assert!(applied(&mut cluster, request));
+    }
+    assert_count(&mut cluster, "2");
 }
 
 #[test]

@@ -141,8 +141,16 @@ fn duplicate_of_a_request_refused_as_busy_is_ignored() {
         sequence: 2,
         ..ORIGIN
     };
-    let busy = Fate::Refused(Refused::Busy);
-    assert_eq!(server.forward_as(second, 1, 2), busy);
+    assert_eq!(server.forward_as(second, 1, 2), Fate::NoAnswer);
+
+    // The request has waited too long for the commit of the first one.
+    server.now.time += Duration::from_secs(4);
+    let messages = server.step(Event::Tick).messages;
+    let [(2, PeerMessage::NotProposed { why, .. })] = messages[..] else {
+        panic!("{messages:?}");
+    };
+    assert_eq!(why, Refused::Busy);
+
     server.persist();
     assert_eq!(server.forward_as(second, 1, 2), Fate::NoAnswer);
     assert_eq!(server.forward_as(second, 1, 3), Fate::Proposed);

@@ -474,7 +474,8 @@ fn backup_restores_into_a_new_single_node_cluster() {
     let backup = cluster.servers[&1].machine().export().unwrap();
 
     let engine = Arc::new(MemoryEngine::new());
-    let mut restore = Restore::new(&*engine);
+    let mut writer = crate::support::MemoryStaging(engine.clone());
+    let mut restore = Restore::new(&mut writer);
     for chunk in backup.chunks(100) {
         restore.take(&chunk.unwrap()).unwrap();
     }

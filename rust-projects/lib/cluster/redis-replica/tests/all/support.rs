@@ -9,7 +9,7 @@ use raft::{Configuration, Entry, Index, Message, NodeId, WriteNumber};
 use redis_replica::{Answer, RedisReplica, Task, Work, attested_value, encode};
 use replica::{
     Actions, Client, Event, Now, PeerMessage, Recovered, Replica, Request, Settings, Snapshot,
-    SnapshotReceiver, Staging, StateEngine, Stop,
+    SnapshotReceiver, Staging, StateEngine, StateWriter, Stop,
 };
 use resp::Reply;
 use storage::MemoryEngine;
@@ -52,13 +52,19 @@ pub(crate) struct Cluster {
 }
 
 /// A new engine in memory for a received snapshot.
-struct MemoryStaging(Arc<dyn StateEngine>);
+pub(crate) struct MemoryStaging(pub(crate) Arc<dyn StateEngine>);
 
-impl Staging for MemoryStaging {
-    fn engine(&self) -> &Arc<dyn StateEngine> {
-        &self.0
+impl StateWriter for MemoryStaging {
+    fn put(&mut self, key: bytes::Bytes, value: bytes::Bytes) -> storage::Result<()> {
+        self.0.put(&key, &value)
     }
 
+    fn finish(&mut self) -> storage::Result<()> {
+        Ok(())
+    }
+}
+
+impl Staging for MemoryStaging {
     fn switch(self: Box<Self>) -> storage::Result<Arc<dyn StateEngine>> {
         Ok(self.0)
     }
@@ -91,7 +97,14 @@ pub(crate) fn with_redis(replica: Replica) -> RedisReplica {
         clock: || Duration::ZERO,
         ..Budget::within(32 << 20, storage::Limits::default())
     };
-    RedisReplica::new(replica, budget, READ_THREADS, RunningScripts::default()).unwrap()
+    RedisReplica::new(
+        replica,
+        budget,
+        READ_THREADS,
+        RunningScripts::default(),
+        &Arc::default(),
+    )
+    .unwrap()
 }
 
 /// Returns the expected answer to a request with a single command: `reply` alone.

@@ -298,8 +298,8 @@ impl Proposals {
             // Ask with an empty proposal, so that an overloaded leader executes nothing in vain.
             match server.propose(Input::Propose(Vec::new()))? {
                 Ok(_) => self.is_log_open = true,
-                // A large entry is not committed yet.
-                Err(Refused::Busy) if now < delayed_until => {}
+                // The requests wait until earlier entries are committed.
+                Err(Refused::Busy) => {}
                 Err(why) => refuse(server, self.queue.drain(..), why),
             }
         }

@@ -288,11 +288,9 @@ impl StateMachine {
     /// Replaces the complete state by a received snapshot. This is atomic, and durable when the
     /// function returns. After an error, a restart finds either the old state or the new one.
     pub(crate) fn install(&mut self, staged: ReceivedSnapshot) -> Result<(), StateMachineError> {
-        let new = Self::open(Arc::clone(staged.staging.engine()), self.configuration())?;
-        *self = Self {
-            engine: staged.staging.switch()?,
-            ..new
-        };
+        // Let go of the old engine first, so that the new one can have its memory.
+        self.engine = Arc::new(storage::MemoryEngine::new());
+        *self = Self::open(staged.staging.switch()?, self.configuration())?;
         Ok(())
     }
 

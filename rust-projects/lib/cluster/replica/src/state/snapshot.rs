@@ -5,21 +5,15 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use raft::{Configuration, NodeId, SnapshotMeta};
-use storage::{Batch, Direction, KeyRange, Reader};
+use storage::{Direction, KeyRange, Reader};
 
-use super::apply_state::{APPLY_STATE_KEY, ApplyState, StateEngine};
+use super::apply_state::{APPLY_STATE_KEY, ApplyState};
 use super::error::{StateMachineError, malformed};
 use super::registry::Registry;
 use super::sessions::Sessions;
+use super::staging::StateWriter;
 use crate::format::attest;
 use crate::format::stream::{Decoder, Encoder, StreamError};
-
-/// Key-value pairs of a snapshot are written to the engine in batches of this many bytes. A larger
-/// pair gets a batch of its own.
-const BATCH_BYTES: usize = 1 << 20;
-/// Number of bytes of a snapshot that are written between two syncs of the engine. Each sync must
-/// be short even on a slow disk, because the sender aborts a transfer that makes no progress.
-const SYNC_BYTES: usize = 8 << 20;
 
 /// The complete state after a log entry. It does not change when later entries are applied.
 #[derive(Clone)]
@@ -51,13 +45,10 @@ impl Snapshot {
     }
 }
 
-/// Writes a received snapshot to an empty engine, in batches of bounded size.
+/// Writes a received snapshot to an empty engine.
 #[derive(Debug, Default)]
 pub(crate) struct SnapshotWriter {
     decoder: Decoder,
-    batch: Batch,
-    batch_bytes: usize,
-    unsynced_bytes: usize,
     apply_state: Option<Bytes>,
 }
 
@@ -66,50 +57,25 @@ impl SnapshotWriter {
     /// `is_wanted` returns true.
     pub(crate) fn take(
         &mut self,
-        engine: &dyn StateEngine,
+        engine: &mut dyn StateWriter,
         bytes: &[u8],
         is_wanted: impl Fn(&[u8]) -> bool,
     ) -> Result<(), StateMachineError> {
-        let Self {
-            decoder,
-            batch,
-            batch_bytes,
-            unsynced_bytes,
-            apply_state,
-        } = self;
-
-        decoder.feed(bytes, |key, value| {
+        self.decoder.feed(bytes, |key, value| {
             if key == APPLY_STATE_KEY {
-                *apply_state = Some(value);
-                return Ok(());
-            }
-            if !is_wanted(&key) {
-                return Ok(());
-            }
-
-            *batch_bytes += key.len() + value.len();
-            batch.put(key, value);
-            if *batch_bytes < BATCH_BYTES {
-                return Ok(());
-            }
-
-            *unsynced_bytes += std::mem::take(batch_bytes);
-            engine.submit(&std::mem::take(batch))?;
-            if *unsynced_bytes < SYNC_BYTES {
-                engine.commit()?;
-            } else {
-                *unsynced_bytes = 0;
-                engine.sync()?;
+                self.apply_state = Some(value);
+            } else if is_wanted(&key) {
+                engine.put(key, value)?;
             }
             Ok(())
         })
     }
 
-    /// Writes the remaining pairs and syncs the engine. `change` can modify the state machine's own
-    /// values before they are written.
+    /// Writes the state machine's own values and syncs the engine. `change` can modify them
+    /// first.
     pub(crate) fn finish(
-        mut self,
-        engine: &dyn StateEngine,
+        self,
+        engine: &mut dyn StateWriter,
         change: impl FnOnce(&mut ApplyState),
     ) -> Result<ApplyState, StateMachineError> {
         self.decoder.finish()?;
@@ -117,9 +83,11 @@ impl SnapshotWriter {
         let mut apply_state = ApplyState::decode(&apply_state).map_err(malformed("snapshot"))?;
 
         change(&mut apply_state);
-        self.batch.put(APPLY_STATE_KEY, apply_state.encode());
-        engine.submit(&self.batch)?;
-        engine.sync()?;
+        engine.put(
+            Bytes::from_static(APPLY_STATE_KEY),
+            apply_state.encode().into(),
+        )?;
+        engine.finish()?;
         Ok(apply_state)
     }
 }
@@ -128,7 +96,7 @@ impl SnapshotWriter {
 /// the users' data and the time in the state, but not the members, the sessions and the attestation
 /// of the old cluster.
 pub struct Restore<'a> {
-    engine: &'a dyn StateEngine,
+    engine: &'a mut dyn StateWriter,
     writer: SnapshotWriter,
 }
 
@@ -141,7 +109,7 @@ impl std::fmt::Debug for Restore<'_> {
 impl<'a> Restore<'a> {
     /// Creates a restore that writes to `engine`.
     #[must_use]
-    pub fn new(engine: &'a dyn StateEngine) -> Self {
+    pub fn new(engine: &'a mut dyn StateWriter) -> Self {
         Self {
             engine,
             writer: SnapshotWriter::default(),

@@ -15,21 +15,46 @@
 use std::fmt;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use raft::{LogId, SnapshotMeta};
+use storage::kvs::Loader;
 
 use super::apply_state::{ApplyState, StateEngine};
 use super::error::StateMachineError;
 use super::snapshot::SnapshotWriter;
 use crate::format::stream::StreamError;
 
+/// The receiver of a snapshot's pairs: a new, empty engine.
+pub trait StateWriter: Send {
+    /// Adds a pair to the new engine. Each key comes only once.
+    ///
+    /// # Errors
+    /// Errors of the engine.
+    fn put(&mut self, key: Bytes, value: Bytes) -> storage::Result<()>;
+
+    /// Makes all pairs durable. No pair follows.
+    ///
+    /// # Errors
+    /// Errors of the engine.
+    fn finish(&mut self) -> storage::Result<()>;
+}
+
+impl StateWriter for Loader {
+    fn put(&mut self, key: Bytes, value: Bytes) -> storage::Result<()> {
+        Self::put(self, &key, &value)
+    }
+
+    fn finish(&mut self) -> storage::Result<()> {
+        Self::finish(self)
+    }
+}
+
 /// A new, empty engine for a snapshot. The current engine is still in use. If this value is dropped
 /// before [`Staging::switch`], the new engine is deleted.
-pub trait Staging: Send {
-    /// Returns the new engine.
-    fn engine(&self) -> &Arc<dyn StateEngine>;
-
+pub trait Staging: StateWriter {
     /// Replaces the current engine by the new one. This is atomic, and durable when the function
-    /// returns. Existing snapshots of the old engine stay valid.
+    /// returns. Existing snapshots of the old engine stay valid. The caller should drop its
+    /// handles of the old engine first, because memory may not suffice for both.
     ///
     /// # Errors
     /// After an error, the outcome is unknown: a restart finds either the old engine or the new
@@ -81,8 +106,7 @@ impl SnapshotReceiver {
     /// Errors of the engine, and bytes that are damaged or not a snapshot of this version. Do not
     /// call this function again after an error.
     pub fn take(&mut self, bytes: &[u8]) -> Result<(), StateMachineError> {
-        let engine = &**self.staging.engine();
-        self.writer.take(engine, bytes, |_| true)
+        self.writer.take(&mut *self.staging, bytes, |_| true)
     }
 
     /// Ends the snapshot after the last byte. When this function returns, the received data is
@@ -93,11 +117,11 @@ impl SnapshotReceiver {
     /// entry.
     pub fn finish(self) -> Result<ReceivedSnapshot, StateMachineError> {
         let Self {
-            staging,
+            mut staging,
             writer,
             last,
         } = self;
-        let apply_state = writer.finish(&**staging.engine(), |_| {})?;
+        let apply_state = writer.finish(&mut *staging, |_| {})?;
         if last.is_some_and(|last| last != apply_state.applied) {
             return Err(StreamError::WrongState.into());
         }

@@ -1,29 +1,50 @@
-//! The memory limit: chooses and removes keys when the data becomes too large.
+//! The limits on the data: chooses and removes keys when it becomes too large.
 //!
-//! [`crate::LocalState::plan_eviction`] chooses the keys, and [`Eviction::apply`] removes them.
-//! The size of the data is the [`MemoryLimit::charge`] for [`keyspace::usage`].
+//! The data has a [`Size`] in two dimensions, each with its own limit: the memory that its keys
+//! occupy, and its size on the disk. [`crate::LocalState::plan_eviction`] chooses the keys that
+//! exceed either limit, and [`Eviction::apply`] removes them.
+//!
+//! ```text
+//!   0                           limit           + 1/24        + 1/16
+//!   |------ all writes ----------|---- reserve ----|------------|
+//!                                 only workers and   only exempt   ceiling: only taking an
+//!                                 exempt commands    commands      element may add records
+//! ```
+
+use std::sync::Arc;
 
 use bytes::Bytes;
-use storage::{Batch, Op, Reader, Usage};
+use storage::pool::MemoryPool;
+use storage::{Batch, Direction, Op, Reader, Usage};
 
 use crate::clock::StoreTime;
-use crate::context::recency::{Recency, Scope};
-use crate::keyspace::{self, ExpiryEntry, Metadata};
+use crate::context::messages::is_message;
+use crate::context::recency::{self, Recency, Scope};
+use crate::keyspace::{ExpiryEntry, Footprint, Metadata};
 use crate::{Database, Result};
 
 /// One eviction tries to free at most this many bytes plus twice the size of the recent writes. So
 /// data far above the limit shrinks in many short steps.
 const STEP_BYTES: u64 = 256 << 10;
-/// With `volatile-ttl`, one eviction frees at least the limit divided by this number, up to
-/// [`STEP_BYTES`]. Each search for the first expiry entry must skip the entries that were evicted
-/// before, and their number grows with the size of the data.
+/// One eviction frees at least the limit divided by this number, up to [`STEP_BYTES`], so that the
+/// data is not measured for each write. With `volatile-ttl`, each search for the first expiry entry
+/// must also skip the entries that were evicted before.
 const MIN_STEP_DIVISOR: u64 = 1024;
+/// Time between two evictions against fragmentation, in milliseconds. Memory becomes free only after
+/// compaction, so evicting faster would empty the whole cache.
+const RELIEF_INTERVAL_MS: u64 = 100;
 /// Total length of the keys, in bytes, after which an eviction takes no further key. The keys must
 /// fit into a log entry.
 const MAX_KEYS_BYTES: usize = 4 << 20;
 /// The limit divided by this number is the *reserve*: the bytes by which the workers of a queue may
 /// exceed the limit, so that they can drain the queue.
-const RESERVE_DIVISOR: u64 = 16;
+const RESERVE_DIVISOR: u64 = 24;
+/// The *ceiling* is above the limit by the limit divided by this number, but at least by
+/// [`MIN_CEILING_BYTES`]. It stops the commands that are exempt from the limit, such as XREADGROUP.
+const CEILING_DIVISOR: u64 = 16;
+const MIN_CEILING_BYTES: u64 = 4 << 20;
+/// Memory in bytes up to which settings, users, scripts or functions may be added beyond the ceiling.
+const SMALL_COLUMN_BYTES: u64 = 1 << 20;
 
 /// The remaining capacity of the reserve above the memory limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,10 +58,12 @@ pub enum Reserve {
 }
 
 impl Reserve {
-    fn at(used_bytes: u64, capacity_bytes: u64) -> Self {
-        if used_bytes < capacity_bytes / 2 {
+    /// Returns what is left for data that has this `excess` over the limit `max`.
+    fn at(excess: Size, max: Size) -> Self {
+        let capacity = max.map(|bytes| bytes / RESERVE_DIVISOR);
+        if !excess.exceeds(capacity.map(|bytes| bytes / 2)) {
             Self::Ample
-        } else if used_bytes < capacity_bytes {
+        } else if !excess.exceeds(capacity) {
             Self::Low
         } else {
             Self::Spent
@@ -80,46 +103,207 @@ impl Policy {
             Self::VolatileTtl => "volatile-ttl",
         }
     }
+
+    /// Returns the keys that the LRU table has; `None` if the policy needs no such table.
+    fn scope(self) -> Option<Scope> {
+        match self {
+            Self::AllKeysLru => Some(Scope::AllKeys),
+            Self::VolatileLru => Some(Scope::ExpiringKeys),
+            Self::NoEviction | Self::VolatileTtl => None,
+        }
+    }
 }
 
-/// A limit on the size of all databases.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct MemoryLimit {
-    /// Maximum [charge](Self::charge) for all records.
-    pub max_bytes: u64,
-    /// Selects the keys to remove if the data exceeds the limit.
-    pub policy: Policy,
-    /// The charge for each record apart from its key and value, in bytes.
-    pub record_bytes: u64,
-    /// The additional charge for each of the [`Usage::long_key_bytes`].
-    pub long_key_factor: u64,
-    /// True if keys and values are charged by their length, as in Redis. Otherwise only the number
-    /// of records is limited, and the data may be larger than the memory.
-    pub charges_length: bool,
+/// The size of some records in bytes, as each of the two limits counts it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Size {
+    /// The memory that their keys occupy in the index and in the LRU table. Values are on the disk,
+    /// and do not count.
+    pub memory: u64,
+    /// Their [`Footprint::data_bytes`].
+    pub data: u64,
 }
 
-impl MemoryLimit {
-    /// Returns a limit on [`keyspace::used_bytes`].
-    pub fn new(max_bytes: u64, policy: Policy) -> Self {
+impl Size {
+    /// Returns true if this size is larger than `other` in either dimension.
+    #[inline]
+    fn exceeds(self, other: Self) -> bool {
+        self.memory > other.memory || self.data > other.data
+    }
+
+    fn map(self, change: impl Fn(u64) -> u64) -> Self {
+        self.zip(self, |bytes, _| change(bytes))
+    }
+
+    #[inline]
+    fn zip(self, other: Self, combine: impl Fn(u64, u64) -> u64) -> Self {
         Self {
-            max_bytes,
-            policy,
-            record_bytes: keyspace::RECORD_OVERHEAD_BYTES,
-            long_key_factor: 0,
-            charges_length: true,
+            memory: combine(self.memory, other.memory),
+            data: combine(self.data, other.data),
         }
     }
 
-    /// Returns the number of bytes by which `records` count towards the limit.
     #[inline]
-    pub fn charge(&self, records: Usage) -> u64 {
-        let length = if self.charges_length {
-            records.bytes
-        } else {
-            0
-        };
-        length + records.keys * self.record_bytes + records.long_key_bytes * self.long_key_factor
+    fn plus(self, other: Self) -> Self {
+        self.zip(other, u64::saturating_add)
     }
+
+    fn minus(self, other: Self) -> Self {
+        self.zip(other, u64::saturating_sub)
+    }
+}
+
+/// The limits on the data of all databases.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct MemoryLimit {
+    /// The largest size that the data may have; `u64::MAX` for no limit in a dimension.
+    pub max: Size,
+    /// The budget of the whole process that `max.memory` is a part of, in bytes.
+    pub budget_bytes: u64,
+    /// Selects the keys to remove if the data exceeds a limit.
+    pub policy: Policy,
+}
+
+impl MemoryLimit {
+    /// Returns a limit only on the size of the data.
+    pub fn new(data_bytes: u64, policy: Policy) -> Self {
+        Self {
+            max: Size {
+                memory: u64::MAX,
+                data: data_bytes,
+            },
+            budget_bytes: u64::MAX,
+            policy,
+        }
+    }
+
+    /// Returns the size of `records`. An LRU policy counts each key that it may evict, whether or
+    /// not the key was used since the start. So the size does not depend on the server's history.
+    #[inline]
+    pub fn size(&self, records: &Footprint) -> Size {
+        let lru_bytes = match self.policy.scope() {
+            Some(Scope::AllKeys) => recency::table_bytes(records.keys),
+            Some(Scope::ExpiringKeys) => recency::table_bytes(records.expiries),
+            None => 0,
+        };
+        Size {
+            memory: records.index_bytes() + lru_bytes,
+            data: records.data_bytes(),
+        }
+    }
+
+    /// Returns the part of the budget that `records` take, in bytes: their memory, and their share
+    /// of what the server needs besides its data. The shares of a full store add up to the budget.
+    pub fn share_of_budget(&self, records: &Footprint) -> u64 {
+        let scaled = u128::from(self.size(records).memory) * u128::from(self.budget_bytes);
+        let share = scaled / u128::from(self.max.memory.max(1));
+        share.try_into().unwrap_or(u64::MAX)
+    }
+
+    /// Returns the size beyond which even exempt commands may not add records.
+    fn ceiling(&self) -> Size {
+        let margin = |bytes: u64| MIN_CEILING_BYTES.max(bytes / CEILING_DIVISOR);
+        self.max.plus(self.max.map(margin))
+    }
+
+    /// Returns what `changes` add to the data in `reader`, if that takes it beyond the ceiling.
+    /// `is_exhausted` is true if the index may not grow at all.
+    pub(crate) fn growth_beyond_ceiling(
+        &self,
+        reader: &dyn Reader,
+        changes: &[Op],
+        is_full: bool,
+        is_exhausted: bool,
+    ) -> Result<Option<Growth>> {
+        let used = Footprint::of_engine(reader)?;
+        let mut room = self.ceiling().minus(self.size(&used));
+        if is_exhausted {
+            room.memory = 0;
+        }
+        // As in Redis, a single value may be larger than the limit on the data. It is on the disk.
+        if !is_full {
+            room.data = u64::MAX;
+        }
+
+        let mut written = written(changes);
+        if !self.size(&written).exceeds(room) {
+            return Ok(None);
+        }
+
+        // The operator needs settings, users and scripts to get out of a full store.
+        let mut replaced = replaced(reader, changes)?;
+        if are_small_columns(reader, changes)? {
+            written.others = Usage::default();
+            replaced.others = Usage::default();
+        }
+
+        let growth = self.size(&written).minus(self.size(&replaced));
+        Ok(growth.exceeds(room).then_some(Growth {
+            memory_bytes: growth.memory,
+            adds_key: written.keys.keys > replaced.keys.keys,
+        }))
+    }
+}
+
+/// What a request adds to data that is beyond the ceiling.
+#[derive(Debug, Clone, Copy)]
+pub struct Growth {
+    /// The increase of [`Size::memory`].
+    pub memory_bytes: u64,
+    /// True if it creates more keys than it deletes.
+    pub adds_key: bool,
+}
+
+/// Returns the records that `changes` write.
+#[inline]
+fn written(changes: &[Op]) -> Footprint {
+    let mut written = Footprint::default();
+    for op in changes {
+        if let Op::Put { key, value } = op
+            && !is_message(op)
+        {
+            written.add(key, Usage::of_pair(key, value.len()));
+        }
+    }
+    written
+}
+
+/// Returns the records in `reader` that `changes` overwrite or delete.
+fn replaced(reader: &dyn Reader, changes: &[Op]) -> Result<Footprint> {
+    let mut replaced = Footprint::default();
+    let mut add = |key: &[u8]| -> Result<()> {
+        if let Some(len) = reader.value_len(key)? {
+            replaced.add(key, Usage::of_pair(key, len));
+        }
+        Ok(())
+    };
+
+    for op in changes {
+        match op {
+            Op::Put { key, .. } | Op::Delete { key } => add(key)?,
+            Op::DeleteRange { range } => {
+                // So many records outweigh nearly any write, and the range may have millions.
+                let keys = reader.scan_keys(range, Direction::Forward);
+                for key in keys.take(2 * changes.len()) {
+                    add(&key?)?;
+                }
+            }
+        }
+    }
+    Ok(replaced)
+}
+
+/// Returns true if each column outside the databases to which `changes` write has few records.
+fn are_small_columns(reader: &dyn Reader, changes: &[Op]) -> Result<bool> {
+    for op in changes {
+        if let Op::Put { key, .. } = op
+            && let Some(&column) = key.first().filter(|_| Database::split(key).is_none())
+            && reader.usage(column)?.index_bytes > SMALL_COLUMN_BYTES
+        {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// The keys to remove because of the memory limit.
@@ -178,41 +362,47 @@ pub(crate) struct Evictor {
     pub(crate) recency: Option<Recency>,
     /// Size of the records that were written since the data was last measured, plus the earlier
     /// growth that eviction has not removed yet, in bytes.
-    written: u64,
+    written: Size,
     /// Number of bytes that can be written before the data must be measured again; `None` if it
     /// must be measured now.
-    room: Option<u64>,
+    room: Option<Size>,
+    /// The steady time from which fragmentation may cause the next eviction.
+    next_relief_ms: u64,
     pub(crate) is_full: bool,
     pub(crate) reserve: Reserve,
+    pub(crate) is_beyond_ceiling: bool,
 }
 
 impl Evictor {
-    pub(crate) fn new(limit: MemoryLimit, recency: Option<Recency>) -> Self {
-        let scope = match limit.policy {
-            Policy::AllKeysLru => Some(Scope::AllKeys),
-            Policy::VolatileLru => Some(Scope::ExpiringKeys),
-            Policy::NoEviction | Policy::VolatileTtl => None,
+    pub(crate) fn new(
+        limit: MemoryLimit,
+        recency: Option<Recency>,
+        pool: &Arc<MemoryPool>,
+    ) -> Self {
+        let table_bytes = limit.max.memory.min(limit.max.data.saturating_mul(2));
+        let restart = |scope| {
+            let recency = recency.unwrap_or_else(|| Recency::new(pool));
+            recency.restart(scope, table_bytes)
         };
 
         Self {
             limit,
-            recency: scope.map(|scope| recency.unwrap_or_default().restart(scope, limit.max_bytes)),
-            written: 0,
+            recency: limit.policy.scope().map(restart),
+            written: Size::default(),
             room: None,
+            next_relief_ms: 0,
             is_full: false,
             reserve: Reserve::Spent,
+            is_beyond_ceiling: false,
         }
     }
 
     /// Counts the growth that `ops` cause, and marks their keys as used.
     pub(crate) fn record(&mut self, ops: &[Op]) {
-        for op in ops {
-            if let Op::Put { key, value } = op {
-                self.written += self.limit.charge(Usage::of_pair(key, value.len()));
-            } else if self.is_full {
-                // A deletion may have made room, so measure again.
-                self.room = None;
-            }
+        self.written = self.written.plus(self.limit.size(&written(ops)));
+        if self.is_full && ops.iter().any(|op| !matches!(op, Op::Put { .. })) {
+            // A deletion may have made room, so measure again.
+            self.room = None;
         }
 
         if let Some(recency) = &mut self.recency {
@@ -221,12 +411,19 @@ impl Evictor {
     }
 
     pub(crate) fn must_measure(&self) -> bool {
-        self.room.is_none_or(|room| self.written > room)
+        self.room.is_none_or(|room| self.written.exceeds(room))
     }
 
-    /// Measures the data if necessary, and chooses the next keys to remove.
-    pub(crate) fn plan(&mut self, reader: &dyn Reader, now: StoreTime) -> Result<Eviction> {
-        if !self.must_measure() {
+    /// Measures the data if necessary, and chooses the next keys to remove. `is_fragmented` is true
+    /// if fragmentation leaves too little memory even for data within the limit.
+    pub(crate) fn plan(
+        &mut self,
+        reader: &dyn Reader,
+        now: StoreTime,
+        is_fragmented: bool,
+    ) -> Result<Eviction> {
+        let needs_relief = is_fragmented && now.steady_ms >= self.next_relief_ms;
+        if !self.must_measure() && !needs_relief {
             return Ok(Eviction {
                 victims: Vec::new(),
                 is_full: self.is_full,
@@ -237,66 +434,83 @@ impl Evictor {
         self.is_full = true;
         self.reserve = Reserve::Spent;
         let limit = self.limit;
-        let used = limit.charge(keyspace::usage(reader)?);
-        let excess = used.saturating_sub(limit.max_bytes);
-        let goal = excess.min(STEP_BYTES + 2 * self.written);
+        let used = limit.size(&Footprint::of_engine(reader)?);
+        self.is_beyond_ceiling = used.exceeds(limit.ceiling());
+
+        let excess = used.minus(limit.max);
+        let mut goal = self.goal(excess);
+        if needs_relief {
+            self.next_relief_ms = now.steady_ms + RELIEF_INTERVAL_MS;
+            goal.memory = goal.memory.max(STEP_BYTES);
+            self.recency.iter_mut().for_each(Recency::defragment);
+        }
 
         let (victims, freed) = match &mut self.recency {
-            _ if goal == 0 => (Vec::new(), 0),
+            _ if goal == Size::default() => Default::default(),
             Some(recency) => choose(reader, limit, recency.oldest_first(reader), goal)?,
             None if limit.policy == Policy::VolatileTtl => {
-                let goal = goal.max(STEP_BYTES.min(limit.max_bytes / MIN_STEP_DIVISOR));
                 let entries = ExpiryEntry::all(reader, now)?;
-                choose(
-                    reader,
-                    limit,
-                    entries.map(|entry| Ok(entry?.engine_key())),
-                    goal,
-                )?
+                let keys = entries.map(|entry| Ok(entry?.engine_key()));
+                choose(reader, limit, keys, goal)?
             }
-            None => (Vec::new(), 0),
+            None => Default::default(),
         };
 
         if victims.is_empty() {
-            self.room = Some(limit.max_bytes.saturating_sub(used));
-            self.written = 0;
-            self.is_full = excess > 0;
-            self.reserve = Reserve::at(excess, limit.max_bytes / RESERVE_DIVISOR);
+            self.room = Some(limit.max.minus(used));
+            self.written = Size::default();
+            self.is_full = excess != Size::default();
+            self.reserve = Reserve::at(excess, limit.max);
         } else {
             // Refuse further growth until the next evictions have caught up.
             self.room = None;
-            self.written = excess.min(self.written).saturating_sub(freed);
-            self.is_full = self.written > 0;
+            self.written = excess.zip(self.written, u64::min).minus(freed);
+            self.is_full = self.written != Size::default();
         }
 
         let is_full = self.is_full;
         Ok(Eviction { victims, is_full })
     }
+
+    /// Returns the size that the next eviction should free, if the data has this `excess`.
+    fn goal(&self, excess: Size) -> Size {
+        let most = self.written.map(|written| STEP_BYTES + 2 * written);
+        let least = self
+            .limit
+            .max
+            .map(|max| STEP_BYTES.min(max / MIN_STEP_DIVISOR));
+        let step = excess.zip(most, u64::min);
+        step.zip(
+            least,
+            |step, least| if step == 0 { 0 } else { step.max(least) },
+        )
+    }
 }
 
-/// Takes keys from the start of `candidates` until their total size reaches `goal_bytes`, or the
+/// Takes keys from the start of `candidates` until their total size reaches `goal`, or the
 /// total length of the keys alone reaches [`MAX_KEYS_BYTES`]. Returns the keys and their total
 /// size.
 fn choose(
     reader: &dyn Reader,
     limit: MemoryLimit,
     candidates: impl Iterator<Item = Result<Bytes>>,
-    goal_bytes: u64,
-) -> Result<(Vec<Bytes>, u64)> {
+    goal: Size,
+) -> Result<(Vec<Bytes>, Size)> {
     let mut victims = Vec::new();
-    let mut freed = 0;
+    let mut freed = Size::default();
     let mut keys_bytes = 0;
 
     for victim in candidates {
         let victim = victim?;
-        freed += match find(reader, &victim)? {
-            Some((_, key, metadata)) => limit.charge(metadata.usage(reader, &key)?),
-            None => limit.charge(Usage::of_pair(&victim, 0)),
+        let records = match find(reader, &victim)? {
+            Some((_, key, metadata)) => metadata.footprint(reader, &key)?,
+            None => Footprint::of_record(&victim, 0),
         };
+        freed = freed.plus(limit.size(&records));
 
         keys_bytes += victim.len();
         victims.push(victim);
-        if freed >= goal_bytes || keys_bytes >= MAX_KEYS_BYTES {
+        if !goal.exceeds(freed) || keys_bytes >= MAX_KEYS_BYTES {
             break;
         }
     }

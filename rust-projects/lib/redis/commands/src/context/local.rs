@@ -5,11 +5,12 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use bytes::Bytes;
 use resp::Reply;
+use storage::pool::{MemoryPool, Part, Pressure};
 use storage::{Direction, Op, Reader};
 
 use crate::clock::StoreTime;
 use crate::context::cursors::Cursors;
-use crate::context::eviction::{Eviction, Evictor, MemoryLimit, Reserve};
+use crate::context::eviction::{Eviction, Evictor, Growth, MemoryLimit, Reserve};
 use crate::context::messages::Message;
 use crate::context::recency::{Recency, UseKind};
 use crate::hash::hash;
@@ -35,6 +36,7 @@ pub struct LocalState {
     /// True if the filter was built from the stored data.
     is_loaded: bool,
     random_numbers: AtomicU64,
+    memory: Arc<MemoryPool>,
     /// `None` if the server has no memory limit.
     evictor: Mutex<Option<Evictor>>,
     // Copies of the evictor's state, which each command reads without taking its lock.
@@ -84,6 +86,21 @@ impl LocalState {
             }
         }
         Ok(state)
+    }
+
+    /// Lets requests and the LRU table take their memory from `pool`, instead of without limit.
+    #[must_use]
+    pub fn within(self, pool: &Arc<MemoryPool>) -> Self {
+        Self {
+            memory: Arc::clone(pool),
+            ..self
+        }
+    }
+
+    /// Returns the pool from which requests take their memory.
+    #[inline]
+    pub fn memory(&self) -> &Arc<MemoryPool> {
+        &self.memory
     }
 
     /// Returns true if this server has the data itself, and false if other servers may share it.
@@ -136,33 +153,77 @@ impl LocalState {
         let mut evictor = lock(&self.evictor);
         if evictor.as_ref().map(|evictor| evictor.limit) != limit {
             let recency = evictor.take().and_then(|old| old.recency);
-            *evictor = limit.map(|limit| Evictor::new(limit, recency));
+            *evictor = limit.map(|limit| Evictor::new(limit, recency, &self.memory));
             self.publish(evictor.as_ref());
         }
     }
 
-    /// Returns true if the last eviction has left the data above the memory limit.
+    pub(crate) fn limit(&self) -> Option<MemoryLimit> {
+        lock(&self.evictor).as_ref().map(|evictor| evictor.limit)
+    }
+
+    /// Returns true if the last eviction has left the data above a limit, or if the index has
+    /// exhausted its memory.
     #[inline]
     pub fn is_full(&self) -> bool {
-        self.is_full.load(Ordering::Relaxed)
+        self.is_full.load(Ordering::Relaxed) || self.is_exhausted()
+    }
+
+    /// Returns true if the index may not grow at all.
+    #[inline]
+    pub fn is_exhausted(&self) -> bool {
+        self.memory.pressure() == Pressure::Exhausted && self.limit().is_some()
     }
 
     /// Returns how much the workers of a queue may still add while the store [is
     /// full](Self::is_full).
     pub fn reserve(&self) -> Reserve {
-        self.with_evictor(|evictor| evictor.reserve)
+        let reserve = self.with_evictor(|evictor| evictor.reserve);
+        reserve
+            .filter(|_| !self.is_exhausted())
             .unwrap_or(Reserve::Spent)
+    }
+
+    /// Returns what `changes` add to the data in `reader`, if that takes it beyond the
+    /// [ceiling](super::eviction) that holds for exempt commands.
+    ///
+    /// # Errors
+    /// Reading failed.
+    #[cold]
+    pub fn growth_beyond_ceiling(
+        &self,
+        reader: &dyn Reader,
+        changes: &[Op],
+    ) -> Result<Option<Growth>> {
+        let Some(limit) = self.limit() else {
+            return Ok(None);
+        };
+        limit.growth_beyond_ceiling(reader, changes, self.is_full(), self.is_exhausted())
+    }
+
+    /// Returns true if the data was beyond the ceiling when it was last measured.
+    #[inline]
+    pub(crate) fn is_beyond_ceiling(&self) -> bool {
+        self.is_full() && self.with_evictor(|evictor| evictor.is_beyond_ceiling) == Some(true)
     }
 
     /// Returns false if [`LocalState::plan_eviction`] would have nothing to do.
     #[inline]
     pub fn needs_eviction(&self) -> bool {
-        self.needs_eviction.load(Ordering::Relaxed)
+        self.needs_eviction.load(Ordering::Relaxed) || self.is_fragmented()
+    }
+
+    /// Returns true if fragmentation is about to exhaust the memory.
+    #[inline]
+    fn is_fragmented(&self) -> bool {
+        self.memory.used(Part::Fragmentation) > 0 && self.memory.pressure() >= Pressure::Over(50)
     }
 
     /// Forgets the size of the data. Call it if recorded changes may have been discarded.
     pub fn restart_eviction(&self) {
-        self.with_evictor(|evictor| *evictor = Evictor::new(evictor.limit, evictor.recency.take()));
+        self.with_evictor(|evictor| {
+            *evictor = Evictor::new(evictor.limit, evictor.recency.take(), &self.memory);
+        });
     }
 
     #[inline]
@@ -191,7 +252,7 @@ impl LocalState {
     /// # Errors
     /// Reading failed, or a value has an unknown format.
     pub fn plan_eviction(&self, reader: &dyn Reader, now: StoreTime) -> Result<Eviction> {
-        self.with_evictor(|evictor| evictor.plan(reader, now))
+        self.with_evictor(|evictor| evictor.plan(reader, now, self.is_fragmented()))
             .unwrap_or_else(|| Ok(Eviction::default()))
     }
 

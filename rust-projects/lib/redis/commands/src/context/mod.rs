@@ -8,6 +8,7 @@ pub(crate) mod local;
 pub mod lookups;
 pub mod messages;
 mod recency;
+pub(crate) mod request_memory;
 pub(crate) mod staged;
 pub(crate) mod user;
 
@@ -15,12 +16,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use resp::Reply;
+use storage::pool::MemoryPool;
 use storage::{Batch, Limits, Reader};
 
 use crate::clock::{ABSOLUTE, StoreTime};
 use crate::error::{CommandResult, STRING_TOO_LONG, Stop, WRONG_TYPE, refuse};
 use crate::keyspace::{self, Database, Metadata};
-use crate::{LocalState, Result};
+use crate::{LocalState, RequestMemory, Result};
 
 /// The input for the execution of a command: the data, the time, and the limits.
 #[derive(Clone, Copy)]
@@ -37,6 +39,8 @@ pub struct Context<'a> {
     /// Maximum memory of a reply, in bytes. A command with a larger reply fails with
     /// [`crate::Error::OverBudget`].
     pub max_reply_bytes: usize,
+    /// The memory of the request; `None` for no limit.
+    pub memory: Option<&'a RequestMemory<'a>>,
     /// True if the data exceeds the memory limit, and no key can be evicted. Commands that add
     /// data are then refused.
     pub is_full: bool,
@@ -49,6 +53,15 @@ pub struct Context<'a> {
 }
 
 impl Context<'_> {
+    /// Checks the memory that the request holds. Reading a record does this too.
+    ///
+    /// # Errors
+    /// [`crate::Error::TooLittleMemory`].
+    #[inline]
+    pub fn check_memory(&self) -> Result<()> {
+        self.memory.map_or(Ok(()), RequestMemory::check)
+    }
+
     /// Returns the metadata of `key` if the key exists and has not expired.
     #[inline]
     pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Metadata>> {
@@ -162,6 +175,7 @@ impl<'a> Context<'a> {
             user: None,
             scripts: None,
             max_reply_bytes: usize::MAX,
+            memory: None,
             database: Database::default(),
             is_full: false,
             local,
@@ -197,10 +211,26 @@ pub struct ScriptLimits {
     /// Maximum length of the script's text, in bytes.
     pub text_bytes: usize,
     /// Maximum memory in bytes. It applies separately to the interpreter with its garbage, to the
-    /// changes, to the reply, and to each command that the script calls.
+    /// changes, to the reply, and to each command that the script calls. A script gets less if the
+    /// server has less free memory.
     pub memory_bytes: usize,
     /// Maximum time for all scripts of one request, and for a transaction.
     pub time: Duration,
+}
+
+impl ScriptLimits {
+    /// Returns these limits with at most a third of the memory that is free in `pool`: one for
+    /// the writer's script, one for the scripts of all long reads, and one for the largest of those.
+    #[must_use]
+    pub fn within(self, pool: &MemoryPool) -> Self {
+        let share = (pool.free() / 3).max(request_memory::GUARANTEED_BYTES / 2);
+        Self {
+            memory_bytes: self
+                .memory_bytes
+                .min(share.try_into().unwrap_or(usize::MAX)),
+            ..self
+        }
+    }
 }
 
 impl Default for ScriptLimits {

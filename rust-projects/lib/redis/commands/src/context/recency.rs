@@ -6,11 +6,15 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
-use storage::{Direction, KeyRange, Op, Reader};
+use hashlink::LinkedHashMap;
+use storage::pool::{MemoryPool, Part, Pressure, Reservation, block_bytes};
+use storage::{Direction, KeyRange, Op, Reader, Usage};
 
 use crate::context::cursors::starting_at;
+use crate::hash::hash;
 use crate::keyspace::{self, Column};
 use crate::{Database, Result};
 
@@ -20,6 +24,23 @@ const MAX_SKIPPED: usize = 10_000;
 const MAX_READS_BYTES: usize = 1 << 20;
 /// Number of keys from which another thread frees their memory, when all are forgotten at once.
 const MIN_KEYS_FREED_ELSEWHERE: usize = 10_000;
+
+/// Memory in bytes that the table may always take.
+const MIN_TABLE_BYTES: u64 = 64 << 10;
+/// Number of lists for each database. A hash table blocks the server while it doubles, so each has
+/// only a part of the keys.
+const SHARDS: u64 = 16;
+/// Memory of a node in a list: two links, the key's pointer and length, and its [`Use`].
+const NODE_BYTES: u64 = block_bytes(4 * size_of::<usize>() + size_of::<Use>()) as u64;
+/// Memory of a slot in a hash table: a pointer and a control byte.
+const SLOT_BYTES: u64 = size_of::<usize>() as u64 + 1;
+
+/// Returns the memory that the table needs for `keys`, in bytes. Its hash tables are at least half
+/// full, and the allocator rounds each key up by about an eighth.
+#[inline]
+pub(super) fn table_bytes(keys: Usage) -> u64 {
+    keys.keys * (NODE_BYTES + 2 * SLOT_BYTES + 8) + keys.key_bytes + keys.key_bytes / 8
+}
 
 /// The keys that may be evicted.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
@@ -53,101 +74,110 @@ pub(crate) enum UseKind {
     Other,
 }
 
+/// The latest use of a key.
+#[derive(Debug, Clone, Copy)]
+struct Use {
+    /// Its position among all uses.
+    number: u64,
+    kind: UseKind,
+}
+
 /// The keys in a scope that were used since the server started.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Recency {
     scope: Scope,
-    /// Each database has its own lists, so that FLUSHDB need not visit its keys.
-    databases: BTreeMap<Database, UsedKeys>,
+    lists: Lists,
+    /// All that `lists` has allocated.
+    memory: Reservation,
+    /// Number of calls of [`Recency::defragment`].
+    moved_lists: usize,
     /// Number of uses so far.
     uses: u64,
     /// The value of `uses` at the last call of [`Recency::take_reads`].
     reported: u64,
     /// An engine key in the column of the scope. The keys of all earlier entries were used.
     first_unused: Bytes,
-    /// The total [`cost`] above which the oldest keys are forgotten. Otherwise, keys that a
+    /// The memory in bytes above which the oldest keys are forgotten. Otherwise, keys that a
     /// failed script has written and read would stay forever.
     max_bytes: u64,
 }
 
-/// The used keys of one database.
+/// The lists by database and shard. Each database has its own, so that FLUSHDB need not visit its
+/// keys.
+type Lists = BTreeMap<(Database, u64), UsedKeys>;
+
+/// Returns the list for `key`; `None` if it is not the engine key of a metadata record.
+fn list_of(key: &[u8]) -> Option<(Database, u64)> {
+    let (database, _) = Database::of_value_key(key)?;
+    Some((database, hash(key) % SHARDS))
+}
+
+/// Some of the used keys, the least recently used one first.
 #[derive(Debug, Default)]
 struct UsedKeys {
-    /// For each key, the sequence number of its latest use.
-    last_use: BTreeMap<Bytes, u64>,
-    /// The same keys, ordered by their last use.
-    by_use: BTreeMap<u64, (Bytes, UseKind)>,
-    /// Total [`cost`] of the keys.
-    bytes: u64,
+    keys: LinkedHashMap<Box<[u8]>, Use>,
+    /// Number of allocated nodes. The map keeps those of removed keys for new ones.
+    nodes: usize,
+    /// Memory of the keys themselves, in bytes.
+    key_bytes: u64,
 }
 
 impl UsedKeys {
-    /// Records that `key` had the use with the sequence number `number`.
-    fn touch(&mut self, key: &[u8], number: u64, kind: UseKind) {
-        let before = self
-            .last_use
-            .get_mut(key)
-            .map(|last| std::mem::replace(last, number));
-        let key = match before.and_then(|before| self.by_use.remove(&before)) {
-            Some((key, _)) => key,
-            None => {
-                // Copy the key, because it may share a large buffer.
-                let key = Bytes::copy_from_slice(key);
-                self.last_use.insert(key.clone(), number);
-                self.bytes += cost(&key);
-                key
-            }
-        };
-        self.by_use.insert(number, (key, kind));
+    /// Returns the memory that this list has allocated, in bytes.
+    fn bytes(&self) -> u64 {
+        let slots = self.keys.capacity().next_power_of_two() as u64;
+        self.key_bytes + self.nodes as u64 * NODE_BYTES + slots * SLOT_BYTES
     }
 
-    fn forget(&mut self, key: &[u8]) {
-        if let Some(last) = self.last_use.remove(key) {
-            self.bytes -= cost(key);
-            self.by_use.remove(&last);
-        }
-    }
-
-    /// Forgets the keys in `range`, which must not be empty.
-    fn forget_range(&mut self, range: &KeyRange) {
-        let ends = [
-            self.last_use.first_key_value(),
-            self.last_use.last_key_value(),
-        ];
-        let has_all = ends.iter().flatten().all(|(key, _)| range.contains(key));
-        if has_all && self.last_use.len() >= MIN_KEYS_FREED_ELSEWHERE {
-            // If no thread can be started, this one frees the memory.
-            let forgotten = std::mem::take(self);
-            let _ = std::thread::Builder::new().spawn(move || drop(forgotten));
+    fn touch(&mut self, key: &[u8], latest: Use) {
+        if let Some(earlier) = self.keys.to_back(key) {
+            *earlier = latest;
             return;
         }
 
-        let bounds = (range.start.clone(), range.end.clone());
-        for (key, last) in self.last_use.extract_if(bounds, |_, _| true) {
-            self.bytes -= cost(&key);
-            self.by_use.remove(&last);
+        self.keys.insert(key.into(), latest);
+        self.key_bytes += block_bytes(key.len()) as u64;
+        self.nodes = self.nodes.max(self.keys.len());
+    }
+
+    fn forget(&mut self, key: &[u8]) {
+        if self.keys.remove(key).is_some() {
+            self.key_bytes -= block_bytes(key.len()) as u64;
+        }
+
+        if self.keys.len() < self.nodes - self.nodes / 8 {
+            self.keys.shrink_to_fit();
+            self.nodes = self.keys.len();
         }
     }
 }
 
-/// Returns the size of `key` for [`UsedKeys::bytes`]. It is less than the size that the memory
-/// limit counts.
-fn cost(key: &[u8]) -> u64 {
-    key.len() as u64 + 64
-}
-
 impl Recency {
-    /// Prepares for data with a memory limit of `data_bytes`, and searches for unused keys from the
-    /// beginning. Keeps the order unless the scope changes.
-    pub(crate) fn restart(self, scope: Scope, data_bytes: u64) -> Self {
+    /// Creates an empty table that counts its memory in `pool`.
+    pub(crate) fn new(pool: &Arc<MemoryPool>) -> Self {
+        Self {
+            scope: Scope::default(),
+            lists: Lists::new(),
+            memory: pool.reserve(Part::LruTable),
+            moved_lists: 0,
+            uses: 0,
+            reported: 0,
+            first_unused: Bytes::new(),
+            max_bytes: u64::MAX,
+        }
+    }
+
+    /// Limits the table to `max_bytes` of memory, and searches for unused keys from the beginning.
+    /// Keeps the order unless the scope changes.
+    pub(crate) fn restart(self, scope: Scope, max_bytes: u64) -> Self {
         let kept = if scope == self.scope {
             self
         } else {
-            Self::default()
+            Self::new(self.memory.pool())
         };
         Self {
             scope,
-            max_bytes: data_bytes.saturating_mul(2),
+            max_bytes: max_bytes.max(MIN_TABLE_BYTES),
             first_unused: Bytes::new(),
             ..kept
         }
@@ -162,25 +192,89 @@ impl Recency {
 
     /// Makes `key` the most recently used key.
     pub(crate) fn touch(&mut self, key: &[u8], kind: UseKind) {
-        let Some((database, _)) = Database::of_value_key(key) else {
-            return;
-        };
         self.uses += 1;
-        let used = self.databases.entry(database).or_default();
-        used.touch(key, self.uses, kind);
+        let latest = Use {
+            number: self.uses,
+            kind,
+        };
+        self.change_list(key, |used| used.touch(key, latest));
 
-        while self.databases.values().map(|used| used.bytes).sum::<u64>() > self.max_bytes {
-            let oldest = by_use(&self.databases).next().cloned();
-            self.forget(&oldest.expect("only keys have a cost"));
+        // Forgetting more keys than are added lets the table shrink.
+        for _ in 0..2 {
+            if self.memory.bytes() > self.max_bytes
+                || self.memory.pool().pressure() == Pressure::Exhausted
+            {
+                self.forget_oldest();
+            }
+        }
+    }
+
+    #[cold]
+    fn forget_oldest(&mut self) {
+        let oldest = by_use(&self.lists).next().map(Box::<[u8]>::from);
+        if let Some(oldest) = oldest {
+            self.forget(&oldest);
             // The forgotten key now counts as unused, and may sort before `first_unused`.
             self.first_unused.clear();
         }
     }
 
     fn forget(&mut self, key: &[u8]) {
-        let database = Database::of_value_key(key);
-        if let Some(used) = database.and_then(|(database, _)| self.databases.get_mut(&database)) {
-            used.forget(key);
+        self.change_list(key, |used| used.forget(key));
+    }
+
+    /// Calls `change` with the list for `key`, and counts its memory.
+    fn change_list(&mut self, key: &[u8], change: impl FnOnce(&mut UsedKeys)) {
+        let Some(list) = list_of(key) else {
+            return;
+        };
+        let mut others = self.memory.bytes();
+        let used = self
+            .lists
+            .entry(list)
+            .and_modify(|used| others -= used.bytes());
+        let used = used.or_default();
+
+        change(used);
+        if others + used.bytes() != self.memory.bytes() {
+            self.memory.resize(others + used.bytes());
+        }
+    }
+
+    /// Moves the keys of one list to new allocations, so that the pages between evicted keys become
+    /// free. Successive calls take the lists in turn.
+    pub(crate) fn defragment(&mut self) {
+        self.moved_lists += 1;
+        let turn = self.moved_lists % self.lists.len().max(1);
+        if let Some(used) = self.lists.values_mut().nth(turn) {
+            let mut moved = UsedKeys::default();
+            for (key, &latest) in &used.keys {
+                moved.touch(key, latest);
+            }
+            *used = moved;
+        }
+        self.memory
+            .resize(self.lists.values().map(UsedKeys::bytes).sum());
+    }
+
+    /// Forgets the keys in `range`, which must not be empty.
+    fn forget_range(&mut self, range: &KeyRange) {
+        // Commands delete only whole databases as a range. If a part of one stayed in the table,
+        // eviction would merely choose keys that no longer exist.
+        let Some(columns) = range.whole_columns() else {
+            return;
+        };
+        let is_deleted = |(database, _): &(Database, u64), _: &mut UsedKeys| {
+            columns.contains(&database.column(Column::Metadata))
+        };
+        let forgotten = Vec::from_iter(self.lists.extract_if(.., is_deleted));
+        self.memory
+            .resize(self.lists.values().map(UsedKeys::bytes).sum());
+
+        let keys: usize = forgotten.iter().map(|(_, used)| used.keys.len()).sum();
+        if keys >= MIN_KEYS_FREED_ELSEWHERE {
+            // If no thread can be started, this one frees the memory.
+            let _ = std::thread::Builder::new().spawn(move || drop(forgotten));
         }
     }
 
@@ -195,11 +289,7 @@ impl Recency {
                     }
                 }
                 Op::Delete { key } => self.forget(key),
-                Op::DeleteRange { range } if !range.is_empty() => {
-                    for used in self.databases.values_mut() {
-                        used.forget_range(range);
-                    }
-                }
+                Op::DeleteRange { range } if !range.is_empty() => self.forget_range(range),
                 Op::Put { .. } | Op::DeleteRange { .. } => {}
             }
         }
@@ -209,18 +299,18 @@ impl Recency {
     /// `MAX_READS_BYTES`, the oldest ones are left out.
     pub(crate) fn take_reads(&mut self) -> Vec<Bytes> {
         let first = std::mem::replace(&mut self.reported, self.uses) + 1;
-        let lists = self.databases.values();
-        let newest_first = lists.map(|used| used.by_use.range(first..).rev());
+        let lists = self.lists.values().map(|used| used.keys.iter().rev());
+        let newest_first = merge(lists, |(_, latest)| Reverse(latest.number));
 
         let mut keys = Vec::new();
         let mut bytes = 0;
-        for (_, (key, kind)) in merge(newest_first, |(number, _)| Reverse(**number)) {
+        for (key, latest) in newest_first.take_while(|(_, latest)| latest.number >= first) {
             bytes += size_of::<Bytes>() + key.len();
             if bytes > MAX_READS_BYTES {
                 break;
             }
-            if *kind == UseKind::LocalRead {
-                keys.push(key.clone());
+            if latest.kind == UseKind::LocalRead {
+                keys.push(Bytes::copy_from_slice(key));
             }
         }
 
@@ -239,7 +329,7 @@ impl Recency {
         // This key sorts after the keys of all columns.
         let end = Bytes::from_static(&[u8::MAX]);
         let mut next_start = Some(&mut self.first_unused);
-        let databases = &self.databases;
+        let lists = &self.lists;
         let mut skipped = 0;
 
         let unused = std::iter::from_fn(move || {
@@ -253,7 +343,7 @@ impl Recency {
                 }
                 let key = key?;
                 let was_used = keyspace::metadata_key_of(&key)
-                    .is_some_and(|metadata_key| is_used(databases, &metadata_key));
+                    .is_some_and(|metadata_key| is_used(lists, &metadata_key));
                 if !was_used {
                     // The next search starts at this key, because the caller may fail to remove it.
                     next_start = None;
@@ -265,25 +355,25 @@ impl Recency {
         });
 
         // The order can be wrong about an expiry: a script may have set it, and then have failed.
-        let used_keys = by_use(databases);
+        let used_keys = by_use(lists);
         let used = used_keys.filter_map(move |key| match is_outside(scope, reader, key) {
             Ok(true) => None,
-            Ok(false) => Some(Ok(key.clone())),
+            Ok(false) => Some(Ok(Bytes::copy_from_slice(key))),
             Err(error) => Some(Err(error)),
         });
         unused.chain(used)
     }
 }
 
-fn is_used(databases: &BTreeMap<Database, UsedKeys>, key: &[u8]) -> bool {
-    let used = Database::of_value_key(key).and_then(|(database, _)| databases.get(&database));
-    used.is_some_and(|used| used.last_use.contains_key(key))
+fn is_used(lists: &Lists, key: &[u8]) -> bool {
+    let used = list_of(key).and_then(|list| lists.get(&list));
+    used.is_some_and(|used| used.keys.contains_key(key))
 }
 
 /// Returns the used keys of all databases, the least recently used one first.
-fn by_use(databases: &BTreeMap<Database, UsedKeys>) -> impl Iterator<Item = &Bytes> {
-    let lists = databases.values().map(|used| used.by_use.iter());
-    merge(lists, |(number, _)| **number).map(|(_, (key, _))| key)
+fn by_use(lists: &Lists) -> impl Iterator<Item = &[u8]> {
+    let lists = lists.values().map(|used| used.keys.iter());
+    merge(lists, |(_, latest)| latest.number).map(|(key, _)| &key[..])
 }
 
 /// Merges a few `lists`, each of which is sorted by `rank`.
@@ -335,7 +425,7 @@ mod tests {
     #[test]
     fn flush_forgets_one_database_and_keeps_the_order_of_the_others() {
         let databases = Vec::from_iter(Database::all().take(3));
-        let mut recency = Recency::default().restart(Scope::AllKeys, u64::MAX);
+        let mut recency = Recency::new(&Arc::default());
         let mut kept = Vec::new();
         for number in 0..3 * MIN_KEYS_FREED_ELSEWHERE {
             let key = databases[number % 3].value_key(number.to_string().as_bytes());
@@ -347,7 +437,7 @@ mod tests {
 
         let range = databases[1].range(Column::Metadata);
         recency.record(&[Op::DeleteRange { range }]);
-        assert!(by_use(&recency.databases).eq(&kept));
+        assert!(by_use(&recency.lists).eq(kept.iter().map(|key| &key[..])));
         assert_eq!(recency.take_reads(), kept);
     }
 }

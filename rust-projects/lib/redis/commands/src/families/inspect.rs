@@ -136,8 +136,8 @@ fn encoding(metadata: &Metadata) -> &'static str {
     }
 }
 
-/// `MEMORY USAGE key [SAMPLES count]`: returns the size of a key as the memory limit counts it, in
-/// bytes.
+/// `MEMORY USAGE key [SAMPLES count]`: returns the bytes that a key counts towards the limit on the
+/// size of the data. Without that limit, returns its share of the memory budget.
 pub(crate) fn memory(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     let Some(key) = key_of_subcommand("MEMORY", args)? else {
         return Ok(subcommand::help("MEMORY"));
@@ -149,12 +149,15 @@ pub(crate) fn memory(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Co
         }
     }
 
-    match context.get(key)? {
-        Some(metadata) => Ok(Reply::Integer(
-            crate::keyspace::counted_bytes(metadata.usage(context.reader, key)?).cast_signed(),
-        )),
-        None => Ok(Reply::Null),
-    }
+    let Some(metadata) = context.get(key)? else {
+        return Ok(Reply::Null);
+    };
+    let footprint = metadata.footprint(context.reader, key)?;
+    let bytes = match context.local.limit() {
+        Some(limit) if limit.max.data == u64::MAX => limit.share_of_budget(&footprint),
+        _ => footprint.data_bytes(),
+    };
+    Ok(Reply::Integer(bytes.cast_signed()))
 }
 
 /// Checks the subcommand and returns its key, or `None` for HELP.

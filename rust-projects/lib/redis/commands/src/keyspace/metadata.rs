@@ -3,6 +3,7 @@
 
 use std::ops::Range;
 
+use super::Footprint;
 use bytes::{Buf, Bytes};
 use storage::{Batch, Reader, Usage};
 
@@ -281,26 +282,35 @@ impl Metadata {
     }
 
     /// Returns the number and the size of all records of `key`.
-    pub(crate) fn usage(&self, reader: &dyn Reader, key: &[u8]) -> Result<Usage> {
-        let mut usage = Usage::default();
+    pub(crate) fn footprint(&self, reader: &dyn Reader, key: &[u8]) -> Result<Footprint> {
+        let mut footprint = Footprint::default();
         let content_len = match &self.content {
             Content::Inline(payload) => payload.len(),
             Content::Chunks(chunks) => {
-                usage = chunks.usage(reader)?;
+                footprint.elements = chunks.usage(reader)?;
                 chunks.encode().len()
             }
             Content::Collection(descriptor) => {
-                usage = descriptor.large().map_or(usage, |large| large.usage);
+                if let Some(large) = descriptor.large() {
+                    footprint.elements = large.sampled_usage(reader)?;
+                }
                 descriptor.encode_after(b"").len()
             }
         };
 
-        usage.change(key, None, self.listing().map(|id| 1 + id.len()));
-        // Besides the key, each record has a column byte. The metadata also has the flags.
+        // The engine keys have the same lengths in every database.
+        let database = Database::default();
+        let value_key = database.value_key(key);
+        let listing_len = self.listing().map(|id| id.len());
+        footprint.elements.change(&value_key, None, listing_len);
+
+        // The metadata begins with a byte of flags.
         let time_len = self.expires_at_ms.map_or(0, |_| TIME_BYTES);
-        usage.change(key, None, Some(2 + time_len + content_len));
-        usage.change(key, None, self.expires_at_ms.map(|_| 1 + TIME_BYTES));
-        Ok(usage)
+        footprint.keys = Usage::of_pair(&value_key, 1 + time_len + content_len);
+        if let Some(at) = self.expires_at_ms {
+            footprint.expiries = Usage::of_pair(&database.expiry_key(at, key), 0);
+        }
+        Ok(footprint)
     }
 
     /// Returns the value if it is a string in the metadata. A number is always stored there.

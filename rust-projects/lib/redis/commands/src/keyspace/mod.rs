@@ -35,6 +35,7 @@ mod audit;
 mod chunks;
 mod database;
 mod descriptor;
+mod footprint;
 mod garbage;
 mod header;
 mod metadata;
@@ -43,7 +44,7 @@ mod packed;
 mod sizes;
 mod sweep;
 
-use storage::{Batch, Direction, KeyRange, Reader, Usage};
+use storage::{Batch, Direction, KeyRange, Reader};
 
 pub(crate) use audit::{Audit, RECOVERED_PREFIX};
 pub use audit::{Fault, Finding};
@@ -55,6 +56,7 @@ pub(crate) use descriptor::{
     Descriptor, InlineRecords, Kind, Large, RECORD_PREFIX_BYTES, Records, put_bytes, put_number,
     split_bytes, split_number, take_number,
 };
+pub use footprint::Footprint;
 pub use garbage::{is_garbage, reclaim};
 pub(crate) use header::{Header, Id, OuterPages, PageId, PagePlace};
 pub(crate) use metadata::{Content, Metadata};
@@ -62,7 +64,6 @@ pub use metadata::{PREFETCH_KEYS, Value, describes_table, encode, expiry_in, pre
 pub(crate) use packed::{Packed, PackedField};
 use sizes::TIME_BYTES;
 pub use sizes::{KEY_OVERHEAD_BYTES, VALUE_OVERHEAD_BYTES, op_bytes};
-pub(crate) use sizes::{RECORD_OVERHEAD_BYTES, counted_bytes};
 pub use sweep::{EXPIRY_STEP_BYTES, ExpiryList, Swept, expire_due, expire_entries, next_expiry};
 pub(crate) use sweep::{ExpiryEntry, expired_keys, has_due_entries};
 
@@ -131,38 +132,12 @@ pub(crate) fn clear_numbered_columns(batch: &mut Batch) {
     batch.delete_range(KeyRange::half_open(vec![Column::Metadata as u8], end));
 }
 
-/// Returns the size of all databases: the keys and values of all
-/// records, and 64 bytes for each record. Deleted collections do not count.
+/// Returns the [size](Footprint::data_bytes) of all databases. Deleted collections do not count.
 ///
 /// # Errors
 /// Reading failed.
 pub fn used_bytes(reader: &dyn Reader) -> Result<u64> {
-    usage(reader).map(counted_bytes)
-}
-
-/// Returns the number and the size of the records in all databases, without deleted collections.
-///
-/// # Errors
-/// Reading failed.
-pub fn usage(reader: &dyn Reader) -> Result<Usage> {
-    let columns = Database::all()
-        .flat_map(|database| Column::ALL.map(|column| database.column(column)))
-        .filter(|&column| !is_garbage(&[column]));
-    let mut all = Usage::default();
-    for column in columns {
-        let usage = reader.usage(column)?;
-        all.keys += usage.keys;
-        all.bytes += usage.bytes;
-        all.long_key_bytes += usage.long_key_bytes;
-    }
-
-    let deleted = garbage::waiting(reader)?;
-    Ok(Usage {
-        keys: all.keys.saturating_sub(deleted.keys),
-        bytes: all.bytes.saturating_sub(deleted.bytes),
-        // Collections do not store this figure, so it falls only when they are reclaimed.
-        long_key_bytes: all.long_key_bytes,
-    })
+    Ok(Footprint::of_databases(reader)?.data_bytes())
 }
 
 /// The statistics of all databases, for INFO.
@@ -170,8 +145,8 @@ pub fn usage(reader: &dyn Reader) -> Result<Usage> {
 pub struct Summary {
     /// The number of keys in each database that is not empty.
     pub counts: Vec<KeyCount>,
-    /// The result of [`usage`].
-    pub usage: Usage,
+    /// The records of the data.
+    pub footprint: Footprint,
 }
 
 impl Summary {
@@ -182,13 +157,19 @@ impl Summary {
     pub fn read(reader: &dyn Reader, now: StoreTime) -> Result<Self> {
         Ok(Self {
             counts: counts(reader, now)?,
-            usage: usage(reader)?,
+            footprint: Footprint::of_databases(reader)?,
         })
     }
 
-    /// Returns the same as [`used_bytes`].
-    pub fn used_bytes(&self) -> u64 {
-        counted_bytes(self.usage)
+    /// Works like [`Summary::read`] with [`Footprint::of_engine`], for the engine `kvs`.
+    ///
+    /// # Errors
+    /// As [`Summary::read`].
+    pub fn read_engine(reader: &dyn Reader, now: StoreTime) -> Result<Self> {
+        Ok(Self {
+            counts: counts(reader, now)?,
+            footprint: Footprint::of_engine(reader)?,
+        })
     }
 }
 

@@ -1,15 +1,12 @@
 //! The sizes of records, and how they count towards limits.
 
-use storage::{Op, Usage};
+use storage::Op;
 
 /// Maximum difference in length between an engine key and the user's key, in bytes.
 pub const KEY_OVERHEAD_BYTES: usize = 1 + TIME_BYTES;
 /// Maximum difference in length between an engine value and the user's value, in bytes.
 pub const VALUE_OVERHEAD_BYTES: usize = 1 + TIME_BYTES;
 pub(super) const TIME_BYTES: usize = 8;
-/// Number of bytes added to the size of each record's key and value, to account for the memory that
-/// the server needs to find the record.
-pub(crate) const RECORD_OVERHEAD_BYTES: u64 = 64;
 /// Number of bytes that a range deletion counts as. Its bounds are short, but it takes as much time
 /// as a value of this size.
 const RANGE_DELETION_BYTES: usize = 1 << 10;
@@ -21,8 +18,4 @@ pub fn op_bytes(op: &Op) -> usize {
         Op::Delete { key } => key.len(),
         Op::DeleteRange { .. } => RANGE_DELETION_BYTES,
     }
-}
-
-pub(crate) fn counted_bytes(usage: Usage) -> u64 {
-    usage.bytes + usage.keys * RECORD_OVERHEAD_BYTES
 }

@@ -7,9 +7,6 @@ use storage::Batch;
 
 use super::limits::{Guard, Limit};
 
-/// Approximate memory of a staged change apart from its key and value, in bytes.
-const CHANGE_BYTES: usize = 160;
-
 /// The data as one script sees it, and the script's changes.
 pub(super) struct Calls<'a> {
     context: Context<'a>,
@@ -44,7 +41,7 @@ impl<'a> Calls<'a> {
                 guard.fail();
                 None
             }
-            Ok(_) if self.memory_bytes() > guard.max_bytes() => {
+            Ok(_) if self.changes.bytes() > guard.max_bytes() => {
                 guard.stop(Limit::Changes);
                 None
             }
@@ -85,12 +82,8 @@ impl<'a> Calls<'a> {
         self.context.database = command.database_after(&reply, &context);
 
         self.changes.take(&mut self.batch);
+        self.context.check_memory()?;
         Ok(reply)
-    }
-
-    /// Returns the memory of the changes so far, in bytes.
-    fn memory_bytes(&self) -> usize {
-        self.changes.bytes() + CHANGE_BYTES * self.changes.count()
     }
 
     /// Returns the changes of all commands, or the error if one of them could not read the data.

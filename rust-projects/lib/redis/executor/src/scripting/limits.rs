@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
-use commands::{Error, ScriptLimits};
+use commands::{Error, SMALLER_STEPS, ScriptLimits};
 
 use super::Clock;
 
@@ -33,11 +33,18 @@ pub(super) enum Limit {
 }
 
 impl Limit {
+    pub(super) fn is_about_memory(self) -> bool {
+        matches!(
+            self,
+            Self::Memory | Self::Changes | Self::Command | Self::Reply
+        )
+    }
+
     /// Returns the error for the client, which names the option for the exceeded one of `limits`.
     pub(super) fn to_error(self, limits: ScriptLimits) -> Error {
         let too_large = |subject: &str| {
             format!(
-                "{subject} more than {} bytes of memory; process less at a time, or raise --max-memory",
+                "{subject} more than {} bytes of memory. {SMALLER_STEPS}",
                 limits.memory_bytes
             )
         };

@@ -121,22 +121,21 @@ impl Scripts for Interpreter {
         context: &Context<'_>,
         batch: &mut Batch,
     ) -> commands::Result<Reply> {
-        let name = args[0].to_ascii_uppercase();
-        let writes = if name.ends_with(b"_RO") {
-            Writes::Refused
-        } else {
-            Writes::Allowed
+        let pool = context.local.memory();
+        let limits = self.limits.get();
+        let mut run_in_free_memory = || {
+            self.limits.set(limits.within(pool));
+            self.run(args, context, batch)
         };
 
-        let result = match &name[..] {
-            b"FCALL" | b"FCALL_RO" => self
-                .with_deadline(|deadline| self.fcall(&args[1..], writes, context, batch, deadline)),
-            b"FUNCTION" => self.function(&args[1], &args[2..], context, batch),
-            b"SCRIPT" => self.script(&args[1], &args[2..], context, batch),
-            _ => self.with_deadline(|deadline| {
-                self.eval(&name, &args[1..], writes, context, batch, deadline)
-            }),
-        };
+        // Lua cannot ask for more memory while it runs, so the caches yield afterwards.
+        let mut result = run_in_free_memory();
+        if matches!(result, Err(Failure::Stopped(limit)) if limit.is_about_memory())
+            && self.limits.get() != limits
+            && pool.empty_caches()
+        {
+            result = run_in_free_memory();
+        }
 
         match result {
             Ok(reply) => Ok(reply),
@@ -170,6 +169,26 @@ impl Interpreter {
     #[must_use]
     pub fn listed_in(self, running: RunningScripts) -> Self {
         Self { running, ..self }
+    }
+
+    /// Executes a command about scripts or functions.
+    fn run(&self, args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Result<Reply> {
+        let name = args[0].to_ascii_uppercase();
+        let writes = if name.ends_with(b"_RO") {
+            Writes::Refused
+        } else {
+            Writes::Allowed
+        };
+
+        match &name[..] {
+            b"FCALL" | b"FCALL_RO" => self
+                .with_deadline(|deadline| self.fcall(&args[1..], writes, context, batch, deadline)),
+            b"FUNCTION" => self.function(&args[1], &args[2..], context, batch),
+            b"SCRIPT" => self.script(&args[1], &args[2..], context, batch),
+            _ => self.with_deadline(|deadline| {
+                self.eval(&name, &args[1..], writes, context, batch, deadline)
+            }),
+        }
     }
 
     /// Executes EVAL or one of its variants. `name` is in capitals, and `args` follow it.

@@ -59,6 +59,7 @@ impl Store {
             scripts: Some(&self.scripts),
             max_reply_bytes: usize::MAX,
             database: Database::default(),
+            memory: None,
             is_full: self.is_full,
             local: &LocalState::default(),
         };

@@ -251,7 +251,7 @@ impl Client {
             db = session.database,
             multi = session.queued_commands.map_or(-1, usize::cast_signed),
             watch = session.watched_keys,
-            qbuf = self.memory_for(Memory::Requests),
+            qbuf = self.memory_for(Memory::Requests) + self.memory_for(Memory::SlowRequests),
             omem = self.memory_for(Memory::Replies)
                 + self.memory_for(Memory::Monitor)
                 + self.memory_for(Memory::Messages),

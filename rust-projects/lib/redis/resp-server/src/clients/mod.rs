@@ -1,13 +1,15 @@
 //! The list of open connections, and the memory budget that they share.
 //!
-//! Each connection reports the memory that it uses beyond its small, fixed buffers. If the sum
-//! exceeds the budget, the server closes connections until the others fit:
+//! Each connection reports the memory that it uses beyond its small, fixed buffers. Large requests
+//! wait for their turn ([`backpressure`]). If the sum exceeds the budget nevertheless, for example
+//! because a client does not read its replies, the server closes connections until the others fit:
 //! first those that have not authenticated, then the largest, and last those with CLIENT NO-EVICT.
 //! Redis has a similar limit, `maxmemory-clients`. The other connections pause until the closed
 //! ones have freed their memory. This cannot deadlock, because closing a connection does not wait
 //! for its client.
 
 mod admin;
+mod backpressure;
 mod logins;
 mod mailbox;
 mod monitor;
@@ -28,6 +30,7 @@ use std::time::{Duration, Instant};
 use command_line::secrets::Secret;
 use executor::coarse_time;
 use storage::Op;
+use storage::pool::{Part, Reservation};
 use tokio::sync::{Notify, SetOnce};
 use tokio::task::AbortHandle;
 
@@ -35,6 +38,7 @@ use crate::log_limit::LogLimit;
 use crate::settings::Setting;
 use crate::state::SessionSummary;
 use crate::{ClientOptions, Reloading, Settings, Stats, lock};
+use backpressure::Backpressure;
 use mailbox::Mailbox;
 use monitor::{Monitor, Monitors};
 use slowlog::SlowLog;
@@ -43,6 +47,7 @@ use survey::Surveys;
 use tracking::Trackers;
 use waiters::WaitState;
 
+pub(crate) use backpressure::Overdraft;
 pub use subscriber_counts::CensusReport;
 pub(crate) use survey::{Query, invalid_query};
 pub use waiters::Waiters;
@@ -50,7 +55,7 @@ pub(crate) use waiters::{SlotGuard, Waiter};
 
 /// Memory is rounded down to a multiple of this size. So a connection with small requests and
 /// replies takes no lock.
-const MEMORY_UNIT_BYTES: usize = 16 << 10;
+pub(crate) const MEMORY_UNIT_BYTES: usize = 16 << 10;
 /// The value of [`Client::idle_since_ms`] while the server does not wait for the client.
 const NOT_IDLE: u64 = u64::MAX;
 
@@ -59,6 +64,8 @@ const NOT_IDLE: u64 = u64::MAX;
 pub enum Memory {
     /// Received requests, complete or not.
     Requests,
+    /// The same for a client that sends so slowly that others must not wait for it.
+    SlowRequests,
     /// Replies that are computed but not sent.
     Replies,
     /// State of the handler, such as an open transaction and watched keys.
@@ -104,6 +111,9 @@ pub struct Clients {
     list: Mutex<List>,
     /// Notified when the memory of all connections fits into the budget again.
     memory_freed: Notify,
+    /// The memory of all connections in the server's pool.
+    memory: Reservation,
+    pub(crate) backpressure: Backpressure,
 }
 
 #[derive(Debug, Default)]
@@ -138,9 +148,14 @@ impl Clients {
         password: Option<Reloading<Secret>>,
         stats: Arc<Stats>,
     ) -> Self {
+        let settings = Arc::new(settings);
+        crate::resident_memory::follow(&settings);
+
         Self {
+            memory: settings.memory().reserve(Part::Clients),
+            backpressure: Backpressure::new(options.client_memory_bytes()),
             options,
-            settings: Arc::new(settings),
+            settings,
             limits,
             password,
             stopping: SetOnce::new(),
@@ -196,6 +211,8 @@ impl Clients {
         let mut list = lock(&self.list);
         if list.entries.remove(&client.id).is_some() {
             self.update_total(&mut list, client.memory_bytes(), 0);
+            self.backpressure
+                .update(client.memory_for(Memory::Requests), 0);
             if self.stats.connected.fetch_sub(1, Ordering::AcqRel) == 1 {
                 self.last_closed.notify_one();
             }
@@ -319,6 +336,7 @@ impl Clients {
         let before = self.stats.memory_bytes.load(Ordering::Relaxed);
         let after = before - old + new;
         self.stats.memory_bytes.store(after, Ordering::SeqCst);
+        self.memory.resize(after as u64);
 
         if after > self.options.client_memory_bytes() {
             self.evict(list);
@@ -397,7 +415,7 @@ pub struct Client {
     /// The [`coarse_time`] since which the server waits for the client.
     idle_since_ms: AtomicU64,
     /// Bytes for each kind of [`Memory`]. They change only while the list is locked.
-    memory: [AtomicUsize; 5],
+    memory: [AtomicUsize; 6],
     pub(crate) clients: Arc<Clients>,
 }
 
@@ -487,6 +505,9 @@ impl Client {
         if list.entries.contains_key(&self.id) {
             let old = counted.swap(bytes, Ordering::Relaxed);
             self.clients.update_total(&mut list, old, bytes);
+            if purpose == Memory::Requests {
+                self.clients.backpressure.update(old, bytes);
+            }
         }
     }
 

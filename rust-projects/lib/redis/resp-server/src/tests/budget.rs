@@ -54,7 +54,7 @@ fn transaction_above_its_budget_changes_nothing() {
     check(
         |budget| budget.scripts.memory_bytes = 1 << 20,
         "EVAL return(string.rep('x',2^25)) 0",
-        "--max-memory",
+        "Work in batches",
     );
     let catches = "EVAL pcall(redis.pcall,'GET','big') 0";
     check(|budget| budget.read_bytes = 50_000, catches, "read more");
@@ -97,21 +97,21 @@ fn transaction_above_the_memory_limit_changes_nothing() {
 fn only_workers_may_exceed_the_memory_limit_slightly() {
     // Each request is accepted up to this excess over the limit, in percent.
     for (request, allowed_percent) in [
-        ("MULTI; HSET job state done; LPOP jobs; EXEC", 6),
-        ("MULTI; HSET new state idle; EXPIRE new 60; EXEC", 6),
-        ("HSET worker job a", 6),
-        ("HSET job state active", 6),
-        ("HSET new state waiting", 3),
-        ("EVAL redis.call('SADD','bindings','a') 0", 3),
+        ("MULTI; HSET job state done; LPOP jobs; EXEC", 4),
+        ("MULTI; HSET new state idle; EXPIRE new 60; EXEC", 4),
+        ("HSET worker job a", 4),
+        ("HSET job state active", 4),
+        ("HSET new state waiting", 2),
+        ("EVAL redis.call('SADD','bindings','a') 0", 2),
         ("MULTI; HSET new state waiting; INCR id; EXEC", 0),
-        ("MULTI; ZADD index 1 a; HSET unacked a 1; EXEC", 3),
+        ("MULTI; ZADD index 1 a; HSET unacked a 1; EXEC", 2),
         ("MULTI; SET new 1 EX 60; RPUSH jobs new; EXEC", 0),
-        ("EVAL redis.call('SET','lock','1','PX',500) 0", 6),
+        ("EVAL redis.call('SET','lock','1','PX',500) 0", 4),
         ("RPUSH jobs c", 0),
         ("MULTI; LPOP empty; RPUSH jobs c; EXEC", 0),
         ("EVAL redis.call('RPUSH','jobs','c') 0", 0),
     ] {
-        for (max_bytes, excess_percent) in [(100_000, 1), (96_000, 5), (90_000, 12)] {
+        for (max_bytes, excess_percent) in [(100_000, 1), (97_500, 3), (90_000, 12)] {
             let store = Store::new();
             let mut client = Client::new(&store, 1);
             client.send("RPUSH jobs a b; HSET job state waiting");
@@ -129,4 +129,34 @@ fn only_workers_may_exceed_the_memory_limit_slightly() {
             }
         }
     }
+}
+
+#[test]
+fn queue_drains_and_settings_change_far_above_the_ceiling() {
+    let store = Store::new();
+    let mut client = Client::new(&store, 1);
+    client.send(&format!(
+        "RPUSH jobs{}",
+        format!(" {}", "x".repeat(100)).repeat(3000)
+    ));
+    client.send("XADD events 1 a 1; XGROUP CREATE events group 0; SET plain 1");
+    client.send(&format!("SET large {}", "x".repeat(5 << 20)));
+    let limit = MemoryLimit::new(1, Policy::NoEviction);
+    store.lock().unwrap().local.limit_memory(Some(limit));
+
+    for request in [
+        "XREADGROUP GROUP group worker STREAMS events >",
+        "EXPIRE plain 100",
+        "EVAL redis.call('DEL','plain')redis.call('MSET','a',1,'b',1) 0",
+    ] {
+        assert_error(&client.send(request), "OOM");
+    }
+
+    for _ in 0..1000 {
+        for pop in ["LPOP jobs", "RPOP jobs", "RPOPLPUSH jobs active"] {
+            assert!(matches!(client.send(pop), Reply::Bulk(_)), "{pop}");
+        }
+    }
+    assert_eq!(client.send("EVAL return(2) 0"), Reply::Integer(2));
+    assert_eq!(client.send("ACL SETUSER operator on"), Reply::OK);
 }

@@ -1,17 +1,22 @@
 //! Builds a leaf, from keys in order or from the records of another leaf.
 
 use std::sync::atomic::{AtomicU32, AtomicU64};
-use std::sync::{Mutex, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use bytes::Bytes;
 
 use super::super::version::{Positions, Version};
+use super::memory::{FIXED_BYTES, block_of, entry_bytes, filling_block, long_key_bytes};
 use super::{
     CELLS, Cell, INLINE_KEY, LONG, Leaf, Links, Order, POSITION_BITS, RECORD_WORDS, RecordAt,
     ValueLocation, cell_word, fingerprint, long_key_slots, probe, record_words, stored_key_words,
     words_of,
 };
 use crate::Seq;
+use crate::pool::{MemoryPool, Part, Pressure, Reservation};
+
+/// Number of additional keys for which a new leaf has memory while the index is near its ceiling.
+const SCARCE_ROOM: usize = 3;
 
 /// A builder of a leaf; takes one key at a time.
 #[derive(Debug)]
@@ -22,33 +27,58 @@ pub(in crate::kvs::index) struct LeafBuilder {
     newest: Seq,
     area: Vec<AtomicU64>,
     long_keys: Vec<Bytes>,
+    /// Minimum number of unused words in the finished leaf.
     room_words: usize,
+    /// Minimum number of unused slots for long keys, if the leaf has such keys.
+    room_keys: usize,
+    occupied: u64,
+    memory: Reservation,
 }
 
 impl LeafBuilder {
     /// Creates a builder for about `keys` keys, whose total size is `words` times 8 bytes. Leaves
-    /// space for `room` more keys of similar size.
-    pub(in crate::kvs::index) fn new(keys: usize, words: usize, room: usize) -> Self {
-        let usual = words.div_ceil(keys.max(1)) * room;
-        let room_words = usual.max(record_words(INLINE_KEY));
+    /// space for `room` more keys of similar size, or for a few if the `pool` is nearly full.
+    pub(super) fn new(pool: &Arc<MemoryPool>, keys: usize, words: usize, room: usize) -> Self {
+        let usual_words = words.div_ceil(keys.max(1));
+        let (room_keys, room_words) = match pool.pressure() {
+            Pressure::Low => (room, (usual_words * room).max(words / 8)),
+            _ => (SCARCE_ROOM, usual_words * SCARCE_ROOM),
+        };
+        let room_words = room_words.max(record_words(INLINE_KEY));
+        Self::with_room(pool, words, room_keys, room_words)
+    }
 
+    /// Creates a builder for keys whose total size is `words` times 8 bytes, and plans no room.
+    pub(in crate::kvs::index) fn packed(pool: &Arc<MemoryPool>, words: usize) -> Self {
+        Self::with_room(pool, words, 0, 0)
+    }
+
+    fn with_room(
+        pool: &Arc<MemoryPool>,
+        words: usize,
+        room_keys: usize,
+        room_words: usize,
+    ) -> Self {
         let mut builder = Self {
             cells: std::array::from_fn(|_| Cell::default()),
             order: Order::default(),
             puts: 0,
             newest: 0,
-            // No record is at position 0, because 0 means that there is no record.
-            area: Vec::with_capacity(1 + words + room_words),
+            area: Vec::with_capacity(filling_block::<AtomicU64>(1 + words + room_words)),
             long_keys: Vec::new(),
             room_words,
+            room_keys,
+            occupied: 0,
+            memory: pool.reserve(Part::Index),
         };
+        // No record is at position 0, because 0 means that there is no record.
         builder.push_words([0]);
         builder
     }
 
     /// Returns a leaf without keys, but with all the memory that [`LeafBuilder::new`] would plan.
-    pub(super) fn empty(keys: usize, words: usize, room: usize) -> Leaf {
-        let mut builder = Self::new(keys, words, room);
+    pub(super) fn empty(pool: &Arc<MemoryPool>, keys: usize, words: usize, room: usize) -> Leaf {
+        let mut builder = Self::new(pool, keys, words, room);
         builder.room_words += words;
         builder.finish(0)
     }
@@ -77,6 +107,7 @@ impl LeafBuilder {
             self.push_words(words_of(key));
         }
 
+        self.occupied += entry_bytes(key.len());
         self.push_cell(fingerprint(key), record, version);
     }
 
@@ -111,6 +142,10 @@ impl LeafBuilder {
 
         let words = stored_key_words(links.key_len);
         let version = leaf.version(newest);
+        self.occupied += entry_bytes(match links.key_len {
+            LONG => leaf.long_key(links.key_at).len(),
+            len => len as usize,
+        });
         if links.older.is_none() && links.key_len != LONG {
             // Most keys have one version, and need none of the steps below.
             let [seq, place, len] = version.words(leaf.stale(newest));
@@ -144,16 +179,40 @@ impl LeafBuilder {
         self.push_cell(print, at, version);
     }
 
+    /// Gives each long key so far a new allocation.
+    pub(super) fn reallocate_long_keys(&mut self) {
+        for key in &mut self.long_keys {
+            *key = Bytes::copy_from_slice(key);
+        }
+    }
+
     /// Returns the finished leaf. The first `sorted_len` keys must have been added in ascending
     /// order.
     pub(in crate::kvs::index) fn finish(mut self, sorted_len: usize) -> Leaf {
         self.order.sorted_len = sorted_len as u8;
 
-        let used = self.area.len();
         // A leaf with many old versions gets more room, so that it is copied less often.
-        let words = used + self.room_words.max(used / 8);
+        let used = self.area.len();
+        let room_words = match self.room_words {
+            0 => 0,
+            room_words => room_words.max(used / 16),
+        };
+        let words = filling_block::<AtomicU64>(used + room_words);
         assert!(words < 1 << POSITION_BITS, "leaf too large: {words} words");
+        self.area.reserve_exact(words - used);
         self.area.resize_with(words, AtomicU64::default);
+
+        let key_lens = self.long_keys.iter().map(Bytes::len);
+        let mut bytes = FIXED_BYTES as u64 + block_of(&self.area);
+        bytes += key_lens.map(long_key_bytes).sum::<u64>();
+
+        let mut long_keys = OnceLock::new();
+        if !self.long_keys.is_empty() {
+            let slots = long_key_slots(self.long_keys, self.room_keys);
+            bytes += block_of(&slots);
+            long_keys = slots.into();
+        }
+        self.memory.resize(bytes);
 
         Leaf {
             newest: AtomicU64::new(self.newest),
@@ -165,11 +224,9 @@ impl LeafBuilder {
             area: self.area.into(),
             extension: OnceLock::new(),
             order: Mutex::new(self.order),
-            long_keys: if self.long_keys.is_empty() {
-                OnceLock::new()
-            } else {
-                long_key_slots(self.long_keys).into()
-            },
+            long_keys,
+            memory: self.memory,
+            occupied: AtomicU32::new(self.occupied as u32),
         }
     }
 }

@@ -8,7 +8,8 @@ use super::super::node::Child;
 use super::super::version::Positions;
 use super::super::{MIN_RUN_KEYS, separator};
 use super::{
-    LEAF_MAX, LOADED_KEYS, Leaf, LeafBuilder, RECORD_WORDS, record_words, stored_key_words,
+    LEAF_MAX, LOADED_KEYS, Leaf, LeafBuilder, RECORD_WORDS, RecordAt, record_words,
+    stored_key_words,
 };
 use crate::mutex::lock;
 
@@ -26,6 +27,32 @@ pub(in crate::kvs::index) struct Split {
     pub(in crate::kvs::index) right: Leaf,
 }
 
+/// A key of a leaf, with its versions.
+#[derive(Clone, Copy)]
+pub(in crate::kvs::index) struct LeafKey<'a> {
+    leaf: &'a Leaf,
+    cell: u8,
+    newest: RecordAt,
+}
+
+impl LeafKey<'_> {
+    pub(in crate::kvs::index) fn bytes(self) -> Bytes {
+        self.leaf.key(self.newest)
+    }
+
+    /// Returns the number of 8-byte words that [`LeafKey::copy_to`] takes.
+    pub(in crate::kvs::index) fn words(self, positions: &Positions) -> usize {
+        let older = self.leaf.visible_older_versions(self.newest, positions);
+        (1 + older.count()) * RECORD_WORDS + stored_key_words(self.leaf.links(self.newest).key_len)
+    }
+
+    /// Adds the key to `target`, with the versions that readers at `positions` can see.
+    pub(in crate::kvs::index) fn copy_to(self, target: &mut LeafBuilder, positions: &Positions) {
+        let print = self.leaf.fingerprint_in(self.cell);
+        target.push_record(self.leaf, self.newest, print, positions);
+    }
+}
+
 /// Methods for the single writer. Each copy has the newest version of each key, and the older ones
 /// that readers at `positions` can see.
 impl Leaf {
@@ -34,8 +61,19 @@ impl Leaf {
         let order = *lock(&self.order);
         let cells = order.cells();
 
-        let mut copy = LeafBuilder::new(cells.len(), self.words(cells), ROOM);
+        let mut copy = LeafBuilder::new(self.pool(), cells.len(), self.words(cells), ROOM);
         self.copy_keys(cells, &mut copy, positions);
+        copy.finish(order.sorted_len.into())
+    }
+
+    /// Returns a copy without spare room that shares no memory with this leaf.
+    pub(in crate::kvs::index) fn reallocated(&self, positions: &Positions) -> Self {
+        let order = *lock(&self.order);
+        let cells = order.cells();
+
+        let mut copy = LeafBuilder::packed(self.pool(), self.words(cells));
+        self.copy_keys(cells, &mut copy, positions);
+        copy.reallocate_long_keys();
         copy.finish(order.sorted_len.into())
     }
 
@@ -108,7 +146,7 @@ impl Leaf {
         for keys in run[..len].chunks(LOADED_KEYS) {
             let bound = previous.map_or(bound, |previous| separator(previous, keys[0]));
             let words = keys.iter().map(|key| record_words(key.len())).sum();
-            let empty = LeafBuilder::empty(keys.len(), words, ROOM_AFTER_SPLIT);
+            let empty = LeafBuilder::empty(self.pool(), keys.len(), words, ROOM_AFTER_SPLIT);
             leaves.push((bound.into(), Arc::new(empty)));
             previous = keys.last().copied();
         }
@@ -121,7 +159,7 @@ impl Leaf {
 
     /// Returns a leaf with the keys of the sorted `cells`, and with memory for `room` more.
     fn part(&self, cells: &[u8], room: usize, positions: &Positions) -> Self {
-        let mut part = LeafBuilder::new(cells.len(), self.words(cells), room);
+        let mut part = LeafBuilder::new(self.pool(), cells.len(), self.words(cells), room);
         self.copy_keys(cells, &mut part, positions);
         part.finish(cells.len())
     }
@@ -132,10 +170,23 @@ impl Leaf {
         let right_order = *lock(&right.order);
         let words = self.words(left_order.cells()) + right.words(right_order.cells());
 
-        let mut both = LeafBuilder::new(self.len() + right.len(), words, ROOM);
+        let mut both = LeafBuilder::new(self.pool(), self.len() + right.len(), words, ROOM);
         self.copy_keys(left_order.cells(), &mut both, positions);
         right.copy_keys(right_order.cells(), &mut both, positions);
         both.finish(left_order.sorted_len.into())
+    }
+
+    /// Returns the keys in ascending order.
+    pub(in crate::kvs::index) fn sorted_keys(&self) -> impl Iterator<Item = LeafKey<'_>> {
+        let order = *self.sorted_order();
+        (0..order.cells().len()).map(move |at| {
+            let cell = order.cells()[at];
+            LeafKey {
+                leaf: self,
+                cell,
+                newest: self.listed_record(cell),
+            }
+        })
     }
 
     /// Returns the smallest and the greatest key; `None` if the leaf is empty.

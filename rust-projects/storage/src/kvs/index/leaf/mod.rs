@@ -33,6 +33,7 @@
 
 mod build;
 mod copy;
+mod memory;
 mod order;
 
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
@@ -42,11 +43,14 @@ use bytes::Bytes;
 
 pub(super) use self::build::LeafBuilder;
 pub(super) use self::copy::Split;
+pub(crate) use self::memory::entry_bytes;
+pub(super) use self::memory::{PACKED_KEYS, packed_len};
 pub(super) use self::order::Order;
 use super::head::head_at;
 use super::version::{Positions, ValueLocation, Version, Visibility};
 use crate::Seq;
 use crate::mutex::lock;
+use crate::pool::Reservation;
 
 /// Number of cells in the hash table of a leaf.
 const CELLS: usize = 128;
@@ -71,15 +75,15 @@ const LONG: u64 = 0xffff;
 /// version per open snapshot.
 const POSITION_BITS: u32 = 24;
 
-/// Number of long keys that can be added to a leaf before it must be copied.
-const LONG_KEY_ROOM: usize = 32;
+/// Number of slots that a leaf gets for its first long key.
+const FIRST_LONG_KEY_SLOTS: usize = 8;
 
 /// The slots for the keys of a leaf that are longer than [`INLINE_KEY`].
 type LongKeys = Box<[OnceLock<Bytes>]>;
 
-/// Returns slots with `keys`, and with room for further ones.
-fn long_key_slots(keys: Vec<Bytes>) -> LongKeys {
-    let len = LEAF_MAX.min(keys.len() + LONG_KEY_ROOM);
+/// Returns slots with `keys`, and with room for at least `room` further ones.
+fn long_key_slots(keys: Vec<Bytes>, room: usize) -> LongKeys {
+    let len = memory::filling_block::<OnceLock<Bytes>>(LEAF_MAX.min(keys.len() + room));
     let free = std::iter::repeat_with(OnceLock::new);
     keys.into_iter()
         .map(OnceLock::from)
@@ -122,6 +126,10 @@ pub(crate) struct Leaf {
     long_keys: OnceLock<LongKeys>,
     /// Point reads do not need it, so they take no lock.
     order: Mutex<Order>,
+    /// All that the leaf has allocated.
+    memory: Reservation,
+    /// Sum of the [`entry_bytes`] of its keys. Changed only by the writer.
+    occupied: AtomicU32,
 }
 
 /// The error for a change for which the leaf has no room. The caller must replace the leaf first.
@@ -510,9 +518,12 @@ impl Leaf {
 
     /// Adds room for a tombstone for each value, unless the leaf already has an extension.
     pub(super) fn extend(&self) {
-        let words = RECORD_WORDS * self.puts.load(Ordering::Relaxed) as usize;
-        self.extension
-            .get_or_init(|| (0..words).map(|_| AtomicU64::default()).collect());
+        self.extension.get_or_init(|| {
+            let words = RECORD_WORDS * self.puts.load(Ordering::Relaxed) as usize;
+            let extension: Box<[_]> = (0..words).map(|_| AtomicU64::default()).collect();
+            self.memory.grow(memory::block_of(&extension));
+            extension
+        });
     }
 
     /// Adds a key that the leaf does not contain.
@@ -525,12 +536,7 @@ impl Leaf {
         let record = self.append(record_words(key.len()), self.area.len())?;
         let key_at = record.0 + RECORD_WORDS as u32;
         let key_len = if key.len() > INLINE_KEY {
-            let slots = self.long_keys.get_or_init(|| long_key_slots(Vec::new()));
-            let at = slots.partition_point(|slot| slot.get().is_some());
-            slots
-                .get(at)
-                .ok_or(LeafFull)?
-                .get_or_init(|| Bytes::copy_from_slice(key));
+            let at = self.add_long_key(key)?;
             self.area[key_at as usize].store(at as u64, Ordering::Relaxed);
             LONG
         } else {
@@ -551,11 +557,27 @@ impl Leaf {
         let free = free.expect("there are more cells than keys");
         self.publish(free, print, record, version);
         self.count.store(count + 1, Ordering::Relaxed);
+        self.add_occupied(entry_bytes(key.len()) as i32);
 
         let mut order = lock(&self.order);
         order.push(free as u8);
         order.last_added = Some(free as u8);
         Ok(())
+    }
+
+    /// Stores a key that is too long for the area, and returns the index of its slot.
+    fn add_long_key(&self, key: &[u8]) -> Result<usize, LeafFull> {
+        let slots = self.long_keys.get_or_init(|| {
+            let slots = long_key_slots(Vec::new(), FIRST_LONG_KEY_SLOTS);
+            self.memory.grow(memory::block_of(&slots));
+            slots
+        });
+
+        let at = slots.partition_point(|slot| slot.get().is_some());
+        let slot = slots.get(at).ok_or(LeafFull)?;
+        slot.get_or_init(|| Bytes::copy_from_slice(key));
+        self.memory.grow(memory::long_key_bytes(key.len()));
+        Ok(at)
     }
 
     /// Makes `record` visible to readers as the newest record of hash table cell `at`. The record
@@ -581,6 +603,12 @@ impl Leaf {
         let puts = self.puts.load(Ordering::Relaxed);
         self.puts
             .store(puts.wrapping_add_signed(change), Ordering::Release);
+    }
+
+    fn add_occupied(&self, change: i32) {
+        let occupied = self.occupied.load(Ordering::Relaxed);
+        self.occupied
+            .store(occupied.wrapping_add_signed(change), Ordering::Relaxed);
     }
 
     /// Takes the next `words` unused words, which must lie before position `end`.
@@ -653,6 +681,7 @@ impl Leaf {
             self.add_puts(-1);
         }
         self.removed.fetch_add(1, Ordering::Relaxed);
+        self.add_occupied(-(entry_bytes(key.len()) as i32));
         true
     }
 }

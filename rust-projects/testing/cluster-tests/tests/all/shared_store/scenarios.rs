@@ -298,8 +298,8 @@ fn transfer_above_the_budget_changes_nothing(port: u16) {
         (
             "maxmemory",
             "256mb",
-            "--max-memory",
-            "EVAL return(string.rep(string.rep('x',2^12),2^13)) 0",
+            "Work in batches",
+            "EVAL return(string.rep(string.rep('x',2^12),2^15)) 0",
         ),
         (
             "max-script-time-ms",

@@ -246,7 +246,8 @@ fn committee_continues_after_a_pause_unless_it_has_lost_its_quorum() {
 fn restored_backup_attests_nothing() {
     let backup = attesting_cluster(3).servers[&1].machine().export().unwrap();
     let engine = Arc::new(MemoryEngine::new());
-    let mut restore = Restore::new(&*engine);
+    let mut writer = crate::support::MemoryStaging(engine.clone());
+    let mut restore = Restore::new(&mut writer);
     backup
         .chunks(1 << 20)
         .for_each(|chunk| restore.take(&chunk.unwrap()).unwrap());

@@ -9,6 +9,7 @@ use storage::{Batch, Direction};
 
 use super::groups::{no_key_or_group, touch_consumer};
 use super::{entry_reply, id_reply, open, parse_count, parse_id, read};
+use crate::RequestMemory;
 use crate::error::{CommandResult, SYNTAX, refuse};
 use crate::families::replies::Items;
 use crate::number::parse_i64;
@@ -22,6 +23,8 @@ const MIN_SHORTENED_BYTES: usize = 8 << 20;
 
 /// Estimated size of the records of a pending entry without the consumer's name, in bytes.
 const PENDING_ENTRY_BYTES: usize = 128;
+/// Memory that a request needs to deliver a small entry, in bytes: for its reply and two changes.
+const DELIVERY_MEMORY_BYTES: usize = 2 << 10;
 
 /// The arguments of XREAD or XREADGROUP.
 #[derive(Default)]
@@ -117,7 +120,11 @@ impl ReadBudget {
         // A pending entry has two records, and one of them has the consumer's name.
         let deliveries = request.member.map_or(usize::MAX, |(_, consumer)| {
             let by_size = context.limits.batch_bytes / (PENDING_ENTRY_BYTES + consumer.len());
-            by_size.min(context.limits.batch_keys / 2) / 2
+            let free_bytes = context
+                .memory
+                .map_or(usize::MAX, RequestMemory::available_bytes);
+            let by_memory = free_bytes / (DELIVERY_MEMORY_BYTES + 8 * consumer.len());
+            by_size.min(by_memory).min(context.limits.batch_keys / 2) / 2
         });
 
         Self {
@@ -167,6 +174,17 @@ fn parse_timeout(text: &[u8]) -> CommandResult<Blocking> {
 /// `XREAD` or `XREADGROUP ... STREAMS key ... id ...`: returns the entries after each id, or null.
 pub(crate) fn xread(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandResult {
     let request = Read::parse(args)?;
+
+    // A small delivery would pass the ceiling like a pop, but only XACK frees its records.
+    let adds_pending = || request.streams(args).any(|(_, id)| id == ">");
+    if request.member.is_some()
+        && !request.no_ack
+        && context.local.is_beyond_ceiling()
+        && adds_pending()
+    {
+        return refuse(crate::OUT_OF_MEMORY);
+    }
+
     let mut found = Items::new(context, "the reply", "ask for fewer entries with COUNT");
     let mut budget = ReadBudget::new(context, &request);
 

@@ -60,6 +60,7 @@ impl Store {
             limits: self.limits,
             max_reply_bytes: self.max_reply_bytes,
             database: self.database,
+            memory: None,
             is_full: self.is_full,
             local: &self.local,
         };

@@ -1,0 +1,65 @@
+//! The memory budget of real nodes, at its limit.
+
+use resp::Reply;
+use test_support::memory_budget::{self, OPTION};
+use test_support::{call, connect, info_number, memory_bytes, wait_until};
+
+use crate::support::start_cluster;
+
+#[test]
+#[ignore = "slow"]
+fn no_command_exceeds_the_budget_of_a_full_node() {
+    let cluster = start_cluster(1, OPTION);
+    memory_budget::check_every_command(cluster.port(1), cluster.pid(1), 80 << 20);
+}
+
+#[test]
+#[ignore = "slow"]
+fn unacknowledged_stream_entries_have_a_ceiling() {
+    let cluster = start_cluster(1, OPTION);
+    memory_budget::check_pending_entries(cluster.port(1), cluster.pid(1));
+}
+
+#[test]
+fn burst_of_large_requests_waits_instead_of_failing() {
+    let cluster = start_cluster(1, OPTION);
+    memory_budget::check_burst(cluster.port(1), cluster.pid(1));
+}
+
+#[test]
+#[ignore = "slow"]
+fn full_node_installs_a_snapshot_within_its_budget() {
+    let mut cluster = start_cluster(3, &format!("{OPTION} --election-timeout-ms=5000"));
+    let leader = cluster.leader();
+    let follower = leader % 3 + 1;
+    let mut client = connect(cluster.port(leader));
+
+    let key = |number: u32| format!("{number}:{}", "x".repeat(8000));
+    let keys =
+        (0..).take_while(|&number| call(&mut client, &["SET", &key(number), "1"]) == Reply::OK);
+    let keys = keys.count() as u32;
+    let applied = |port| info_number(port, "raft_applied");
+    let goal = applied(cluster.port(leader));
+    wait_until("the follower is full", || {
+        applied(cluster.port(follower)) >= goal
+    });
+
+    // The follower misses more entries than the leader's log keeps.
+    cluster.kill(follower);
+    call(&mut client, &["DEL", &key(0), &key(1), &key(2)]);
+    for _ in 0..100 {
+        assert_eq!(
+            call(&mut client, &["SET", "large", &"x".repeat(1 << 19)]),
+            Reply::OK
+        );
+    }
+    cluster.restart(follower);
+
+    assert_eq!(
+        cluster.ask(follower, &["DBSIZE"]),
+        Reply::Integer(i64::from(keys) - 2)
+    );
+    assert!(cluster.data_dir(follower).join("STATE").exists());
+    let peak_mib = memory_bytes(cluster.pid(follower), "VmHWM") >> 20;
+    assert!(peak_mib <= 220, "{peak_mib} MiB");
+}

@@ -1,0 +1,167 @@
+//! Keeps the index below the ceiling of its [pool](crate::pool).
+//!
+//! The index has three kinds of memory:
+//!
+//! | memory | who limits it |
+//! |---|---|
+//! | the entries of live keys | the caller, which compares [`Usage::index_bytes`](crate::Usage::index_bytes) with its limit |
+//! | the entries of deleted keys | compaction, which starts early; writes stall if it falls behind |
+//! | unused room in leaves | the writer, which repacks leaves |
+//!
+//! If that is not enough, or if no client writes, a background pass repacks and defragments the
+//! whole index.
+
+use std::time::{Duration, Instant};
+
+use super::index::Repacked;
+use super::shared::{EngineInner, KeyMemory, Writer};
+use crate::pool::{Part, Pressure};
+
+/// The writer visits one more middle node for this many changed keys. Repacking a node frees more
+/// memory than so many changes allocate.
+const KEYS_PER_VISIT: usize = 16;
+/// Number of visits that the writer leaves out after it has repacked a node in vain.
+const PAUSED_VISITS: u32 = 256;
+/// The pause after a background pass is this multiple of its duration, but at least
+/// [`MIN_PASS_PAUSE`].
+const PASS_PAUSE_FACTOR: u32 = 4;
+const MIN_PASS_PAUSE: Duration = Duration::from_secs(1);
+/// Memory of deleted keys, in segments, up to which no write stalls. The active segment, which
+/// compaction does not touch, can account for nearly as much.
+const DELETED_SEGMENTS: u64 = 4;
+/// Maximum time for which one write waits for compaction.
+const MAX_STALL: Duration = Duration::from_secs(3);
+/// Interval at which a waiting write checks the progress of compaction.
+const STALL_STEP: Duration = Duration::from_millis(10);
+
+/// The writer's progress in repacking the index.
+#[derive(Debug, Default)]
+pub(super) struct Repacking {
+    /// Number of middle nodes visited so far. It selects the next one.
+    visits: usize,
+    /// Number of visits to leave out.
+    pause: u32,
+    /// The time before which no background pass begins.
+    next_pass: Option<Instant>,
+}
+
+impl EngineInner {
+    /// Repacks a part of the index if it exceeds its ceiling, after a change of `keys` keys. The
+    /// caller must not have a cursor.
+    #[inline]
+    pub(super) fn limit_index(&self, writer: &mut Writer, keys: usize) {
+        if self.is_index_too_large() {
+            self.repack(&mut writer.repacking, 1 + keys / KEYS_PER_VISIT);
+        }
+    }
+
+    #[cold]
+    fn repack(&self, progress: &mut Repacking, max_visits: usize) {
+        for _ in 0..max_visits {
+            if progress.pause > 0 {
+                progress.pause -= 1;
+                continue;
+            }
+
+            progress.visits = progress.visits.wrapping_add(1);
+            if self.index.repack(progress.visits, || self.positions()) == Repacked::InVain {
+                progress.pause = PAUSED_VISITS;
+            }
+            if !self.is_index_too_large() {
+                return;
+            }
+        }
+    }
+
+    /// Repacks and defragments the whole index if it exceeds its ceiling, unless the last pass has
+    /// just ended. Stops early if `may_continue` returns false.
+    pub(super) fn shrink_index(&self, may_continue: &dyn Fn() -> bool) {
+        let began = Instant::now();
+        if !self.is_index_too_large() || self.writer.lock().repacking.next_pass > Some(began) {
+            return;
+        }
+
+        let is_fragmented = self.options.memory.used(Part::Fragmentation) > 0;
+        for mid_at in (0..self.index.mids()).take_while(|_| may_continue()) {
+            self.as_writer(|| self.index.repack(mid_at, || self.positions()));
+
+            let reallocate = |leaf_at| self.index.reallocate(mid_at, leaf_at, &self.positions());
+            let mut leaf_at = 0;
+            while is_fragmented && self.as_writer(|| reallocate(leaf_at)) {
+                leaf_at += 1;
+            }
+        }
+
+        let pause = MIN_PASS_PAUSE.max(PASS_PAUSE_FACTOR * began.elapsed());
+        self.writer.lock().repacking.next_pass = Some(Instant::now() + pause);
+    }
+
+    /// Calls `change` under the writer's lock. Afterwards, a waiting client gets the lock.
+    fn as_writer<T>(&self, change: impl FnOnce() -> T) -> T {
+        let writer = self.writer.lock();
+        let result = change();
+        parking_lot::MutexGuard::unlock_fair(writer);
+        result
+    }
+
+    #[inline]
+    fn is_index_too_large(&self) -> bool {
+        self.options.memory.pressure() > Pressure::High
+    }
+
+    /// Returns the memory that the ceiling leaves to deleted keys, in bytes. Repacking cannot free
+    /// the last twelfth of the leaves' memory.
+    fn room_for_deleted_keys(&self, memory: KeyMemory) -> u64 {
+        let ceiling = self.options.memory.index_ceiling();
+        (ceiling - ceiling / 12).saturating_sub(memory.live)
+    }
+
+    /// If deleted keys take too much memory, returns the share of garbage in percent from which a
+    /// segment is compacted. The more memory they take, the further is it below `usual_percent`.
+    pub(super) fn least_garbage_for_memory(&self, usual_percent: u64) -> Option<u64> {
+        let memory = self.writer.lock().key_memory;
+        if self.is_compaction_behind(memory) {
+            // Between large values, many deleted keys are less than one percent of a segment.
+            return Some(0);
+        }
+
+        let allowed = memory.live.min(self.room_for_deleted_keys(memory) / 2);
+        let allowed = allowed.max(self.options.segment_bytes / 2);
+        (memory.deleted > allowed).then(|| (usual_percent * allowed).div_ceil(memory.deleted))
+    }
+
+    /// Returns true if deleted keys make the index exceed its ceiling.
+    #[inline]
+    pub(super) fn is_compaction_behind(&self, memory: KeyMemory) -> bool {
+        memory.deleted > DELETED_SEGMENTS * self.options.segment_bytes
+            && self.are_deleted_keys_in_the_way(memory)
+    }
+
+    /// Returns true if the index exceeds its ceiling, and repacking alone cannot change that.
+    #[inline]
+    pub(super) fn are_deleted_keys_in_the_way(&self, memory: KeyMemory) -> bool {
+        self.is_index_too_large() && memory.deleted > self.room_for_deleted_keys(memory)
+    }
+
+    /// Delays a write while compaction is behind, because clients can create and delete keys faster
+    /// than compaction removes them from the index.
+    ///
+    /// The delay is bounded, because a snapshot can keep compaction from removing any key. It grows
+    /// with the pressure, from 1 to 26 µs for each of the write's `key_bytes`.
+    #[cold]
+    pub(super) fn stall(&self, key_bytes: u64) {
+        let percent = match self.options.memory.pressure() {
+            Pressure::Low | Pressure::High => 0,
+            Pressure::Over(percent) => percent,
+            Pressure::Exhausted => 100,
+        };
+        let delay = Duration::from_micros(key_bytes * (1 + percent / 4));
+        let deadline = Instant::now() + delay.min(MAX_STALL);
+
+        let is_behind = || self.is_compaction_behind(self.writer.lock().key_memory);
+        while is_behind() && Instant::now() < deadline {
+            let remaining = deadline.saturating_duration_since(Instant::now());
+            std::thread::sleep(remaining.min(STALL_STEP));
+        }
+    }
+}

@@ -1,0 +1,192 @@
+//! The engine's use of its memory pool.
+
+use std::sync::Arc;
+
+use storage::file::fault::FaultFs;
+use storage::kvs::{Loader, LogEngine, Options};
+use storage::pool::{Ceilings, MemoryPool, Part};
+use storage::{Batch, Direction, Engine, KeyRange, Reader, Snapshots, SyncPolicy};
+
+use crate::support;
+
+const KEYS: u32 = 60_000;
+
+fn options(disk: &FaultFs, pool: &Arc<MemoryPool>) -> Options {
+    Options {
+        memory: Arc::clone(pool),
+        segment_bytes: 256 << 10,
+        ..support::options(disk).with_sync(SyncPolicy::Never)
+    }
+}
+
+/// Returns a key of `len` bytes in column `k`. Ascending numbers give keys in random order.
+fn key(number: u32, len: usize) -> Vec<u8> {
+    let mut key = [&b"k"[..], &number.wrapping_mul(2_654_435_761).to_be_bytes()].concat();
+    key.resize(len, b'x');
+    key
+}
+
+fn put_all(engine: &LogEngine, key_len: usize, value: &'static str) {
+    for first in (0..KEYS).step_by(100) {
+        let mut batch = Batch::new();
+        for number in first..first + 100 {
+            batch.put(key(number, key_len), value);
+        }
+        engine.write(&batch).unwrap();
+    }
+}
+
+fn occupied(engine: &LogEngine) -> u64 {
+    engine.usage(b'k').unwrap().index_bytes
+}
+
+#[test]
+fn reloaded_index_allocates_what_its_keys_occupy() {
+    for key_len in [5, 24, 47, 64, 65, 300] {
+        let disk = FaultFs::new();
+        let pool = Arc::default();
+        let engine = support::open_with(options(&disk, &pool)).unwrap();
+        put_all(&engine, key_len, "value");
+        engine.close().unwrap();
+        assert_eq!(pool.used(Part::Index), 0);
+
+        let engine = support::open_with(options(&disk, &pool)).unwrap();
+        let percent = 100 * pool.used(Part::Index) / occupied(&engine);
+        assert!((95..=105).contains(&percent), "{key_len}: {percent} %");
+    }
+}
+
+#[test]
+fn index_returns_its_spare_room_at_the_ceiling() {
+    for key_len in [24, 100] {
+        let pool = Arc::<MemoryPool>::default();
+        let engine = support::open_with(options(&FaultFs::new(), &pool)).unwrap();
+        put_all(&engine, key_len, "old");
+        put_all(&engine, key_len, "old");
+
+        let resident = occupied(&engine) / 100 * 112;
+        assert!(pool.used(Part::Index) > resident, "{key_len}");
+        pool.set_ceilings(Ceilings {
+            total: u64::MAX,
+            resident,
+        });
+
+        put_all(&engine, key_len, "new");
+        assert!(pool.used(Part::Index) <= resident / 100 * 102, "{key_len}");
+        let pairs = engine.scan(&KeyRange::all(), Direction::Forward);
+        assert_eq!(
+            pairs
+                .filter(|pair| pair.as_ref().unwrap().1 == "new")
+                .count(),
+            KEYS as usize
+        );
+    }
+}
+
+#[test]
+fn idle_engine_repacks_and_defragments_above_the_ceiling() {
+    let pool = Arc::<MemoryPool>::default();
+    let engine = support::open_with(options(&FaultFs::new(), &pool)).unwrap();
+    put_all(&engine, 100, "old");
+    let snapshot = engine.snapshot().unwrap();
+    engine.put(&key(7, 100), b"new").unwrap();
+    let first_key = || {
+        engine
+            .scan_keys(&KeyRange::all(), Direction::Forward)
+            .next()
+            .unwrap()
+            .unwrap()
+    };
+    let before = first_key();
+
+    let fragmentation = pool.reserve(Part::Fragmentation);
+    fragmentation.resize(1);
+    pool.set_ceilings(Ceilings {
+        total: u64::MAX,
+        resident: 0,
+    });
+    engine.maintain().unwrap();
+
+    assert!(pool.used(Part::Index) <= occupied(&engine) / 100 * 105);
+    assert_eq!(first_key(), before);
+    assert_ne!(first_key().as_ptr(), before.as_ptr());
+    assert_eq!(snapshot.get(&key(7, 100)).unwrap().unwrap(), "old");
+    assert_eq!(engine.get(&key(7, 100)).unwrap().unwrap(), "new");
+}
+
+#[test]
+fn repacking_keeps_what_a_snapshot_and_a_scan_see() {
+    let pool = Arc::<MemoryPool>::default();
+    let engine = support::open_with(options(&FaultFs::new(), &pool)).unwrap();
+    put_all(&engine, 24, "old");
+    let snapshot = engine.snapshot().unwrap();
+    let mut scan = snapshot.scan(&KeyRange::all(), Direction::Reverse);
+    let mut seen = Vec::from_iter(scan.by_ref().take(1000));
+
+    pool.set_ceilings(Ceilings {
+        total: u64::MAX,
+        resident: 0,
+    });
+    put_all(&engine, 24, "new");
+    seen.extend(scan);
+
+    let seen = Vec::from_iter(seen.into_iter().map(Result::unwrap));
+    assert_eq!(seen.len(), KEYS as usize);
+    assert!(seen.is_sorted_by(|(left, _), (right, _)| left > right));
+    assert!(seen.iter().all(|(_, value)| value == "old"));
+}
+
+#[test]
+fn cache_uses_free_memory_and_yields_it_to_a_request() {
+    const MIB: u64 = 1 << 20;
+    let pool = MemoryPool::new(Ceilings {
+        total: 20 * MIB,
+        resident: 20 * MIB,
+    });
+    let options = Options {
+        cache_bytes: 1 << 30,
+        ..options(&FaultFs::new(), &pool)
+    };
+    let engine = support::open_with(options).unwrap();
+    let read_all = || {
+        for number in 0..5000 {
+            assert_eq!(engine.get(&key(number, 8)).unwrap().unwrap().len(), 4000);
+        }
+    };
+    for number in 0..5000 {
+        engine.put(&key(number, 8), &[7; 4000]).unwrap();
+    }
+
+    read_all();
+    assert!((8 * MIB..=10 * MIB).contains(&pool.used(Part::Cache)));
+
+    let request = pool.reserve(Part::Requests);
+    request.try_resize(18 * MIB, 0).unwrap();
+    assert!(pool.used(Part::Cache) < 10_000, "the tables are freed too");
+
+    read_all();
+    assert!(pool.used(Part::Cache) <= MIB);
+}
+
+#[test]
+fn loader_builds_no_index_until_the_engine_is_opened() {
+    let disk = FaultFs::new();
+    let pool = Arc::default();
+    let mut loader = Loader::create(support::DIR.as_ref(), options(&disk, &pool)).unwrap();
+    for number in 0..KEYS {
+        loader.put(&key(number, 24), &number.to_be_bytes()).unwrap();
+    }
+    loader.finish().unwrap();
+    let index_bytes = loader.index_bytes();
+    assert_eq!(pool.used(Part::Index), 0);
+
+    let disk = disk.crash(storage::file::fault::CrashMode::LoseAll);
+    let engine = support::open_with(options(&disk, &pool)).unwrap();
+    assert_eq!(occupied(&engine), index_bytes);
+    for number in 0..KEYS {
+        assert_eq!(
+            engine.get(&key(number, 24)).unwrap().unwrap(),
+            number.to_be_bytes()[..]
+        );
+    }
+}
