@@ -87,7 +87,7 @@ impl Data for Store {
         keyspace::namespace::claim(&engine)?;
 
         let max_running = (config.clients.client_memory_bytes() / TRANSACTION_BYTES).clamp(8, 128);
-        let local = LocalState::default();
+        let local = LocalState::default().within(clients.settings().memory());
         local.set_host(clients);
         let store = Arc::new(Self {
             relay: Relay::start(engine.clone(), Arc::clone(clients)).map_err(ServerError::Start)?,
