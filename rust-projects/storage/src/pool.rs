@@ -71,8 +71,8 @@ impl Part {
 pub struct Ceilings {
     /// The limit for all parts together.
     pub total: u64,
-    /// The limit for [`Part::Index`], [`Part::LruTable`] and [`Part::Fragmentation`], which cannot give their memory back at
-    /// once. The rest of the pool is left for requests.
+    /// The limit for [`Part::Index`], [`Part::LruTable`] and [`Part::Fragmentation`], which cannot
+    /// give their memory back at once. The rest of the pool is left for requests.
     pub resident: u64,
 }
 

@@ -55,7 +55,8 @@ pub enum ServerError {
     /// The server can't listen for Redis clients.
     #[error(transparent)]
     Clients(#[from] resp_server::StartError),
-    /// An eviction policy or a limit on the data is set, but the engine does not know the size of its data.
+    /// An eviction policy or a limit on the data is set, but the engine does not know the size of
+    /// its data.
     #[error(
         "--max-memory-policy and --max-data-size do not work with the engine `{0}`: remove them, or use the engine `kvs`"
     )]

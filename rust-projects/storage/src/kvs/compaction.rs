@@ -187,8 +187,8 @@ impl EngineInner {
     }
 
     /// Ends the active segment before it is full, so that compaction can free its garbage. Does so
-    /// only if disk space or memory is scarce, or if the engine is idle and this garbage is larger than
-    /// all live data.
+    /// only if disk space or memory is scarce, or if the engine is idle and this garbage is larger
+    /// than all live data.
     pub(super) fn end_wasteful_segment(&self, activity: Activity) -> Result<()> {
         let (active, _) = self.active_end();
         let garbage = active.garbage();

@@ -208,9 +208,9 @@ impl<'a> Pacer<'a> {
 }
 
 impl EngineInner {
-    /// Does all background work that is due: finishes clearings, shrinks the index, allocates the disk-space reserve,
-    /// writes the hint files of sealed segments, and compacts until there is little garbage. `pace`
-    /// limits the speed of compaction.
+    /// Does all background work that is due: finishes clearings, shrinks the index, allocates the
+    /// disk-space reserve, writes the hint files of sealed segments, and compacts until there
+    /// is little garbage. `pace` limits the speed of compaction.
     pub(super) fn maintain(&self, activity: Activity, pace: Pace<'_>) -> Result<()> {
         self.finish_clearings(&|| pace(0));
         self.shrink_index(&|| pace(0));

@@ -33,8 +33,8 @@ pub struct Options {
     /// as high while more than half of all bytes are garbage. There is no limit while
     /// compaction is far behind the writers.
     pub compaction_bytes_per_second: u64,
-    /// Maximum memory for recently read or written values, in bytes; 0 for none. The cache takes at
-    /// most half of what is free in [`Options::memory`].
+    /// Maximum memory for recently read or written values, in bytes; 0 for none. The cache takes
+    /// at most half of what is free in [`Options::memory`].
     pub cache_bytes: usize,
     /// True to sync, compact and write hint files in background threads; if false, call
     /// [`super::LogEngine::maintain`].

@@ -1,5 +1,5 @@
-//! A segment that compaction, repair or a loader writes. Before the file gets its final name, it is complete
-//! and synced, and has a hint file if there is enough disk space.
+//! A segment that compaction, repair or a loader writes. Before the file gets its final name, it is
+//! complete and synced, and has a hint file if there is enough disk space.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -85,8 +85,8 @@ pub fn check_redis_exporter(port: u16) {
     );
 }
 
-/// Fills a new server that has `--max-data-size 1mb`, and checks that its metrics show the approaching
-/// limit and the rejections, and that a consumer makes room again.
+/// Fills a new server that has `--max-data-size 1mb`, and checks that its metrics show the
+/// approaching limit and the rejections, and that a consumer makes room again.
 pub fn check_full_memory(port: u16, metrics_port: u16) {
     let scrape = || {
         let (_, page) = http_get(("127.0.0.1", metrics_port), "/metrics").expect("it answers");

@@ -1,8 +1,8 @@
 //! The writes that the workers of a queue may still make at the memory limit.
 //!
 //! Workers must write in order to drain a queue, and they use the same commands as producers. So
-//! above the limit, a request first runs as if there were room. Unless its outcome is a worker's, it
-//! is discarded, and runs again under the rules of Redis.
+//! above the limit, a request first runs as if there were room. Unless its outcome is a worker's,
+//! it is discarded, and runs again under the rules of Redis.
 //!
 //! | outcome | needed by |
 //! |---|---|

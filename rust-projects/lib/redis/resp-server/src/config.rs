@@ -64,8 +64,8 @@ pub struct ClientOptions {
     pub idle_timeout_s: u32,
 
     /// Memory for the requests, replies and transactions of all clients together, in MiB. Large
-    /// requests wait for it; above it, the largest connections are closed [default: an eighth of --max-memory, from 32 to
-    /// 1024]
+    /// requests wait for it; above it, the largest connections are closed [default: an eighth of
+    /// --max-memory, from 32 to 1024]
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u32).range(16..))]
     #[arg(help_heading = "Memory")]
     pub max_client_memory_mib: Option<u32>,
@@ -75,20 +75,21 @@ pub struct ClientOptions {
     #[arg(help_heading = "Monitoring")]
     pub slowlog_ms: u32,
 
-    /// Memory budget of the process, in bytes or with the unit kb, mb or gb; 0 for the memory of the
-    /// container or the machine. It limits the number of keys, but not the values, which are on disk
+    /// Memory budget of the process, in bytes or with the unit kb, mb or gb; 0 for the memory of
+    /// the container or the machine. It limits the number of keys, but not the values, which
+    /// are on disk
     #[arg(long, alias = "maxmemory", value_name = "SIZE", default_value_t = 0, value_parser = size)]
     #[arg(help_heading = "Memory")]
     pub max_memory: u64,
 
-    /// Maximum size of all keys and values, in bytes or with the unit kb, mb or gb; 0 for no limit.
-    /// It bounds the disk space of a cache
+    /// Maximum size of all keys and values, in bytes or with the unit kb, mb or gb; 0 for no
+    /// limit. It bounds the disk space of a cache
     #[arg(long, value_name = "SIZE", default_value_t = 0, value_parser = size)]
     #[arg(help_heading = "Memory")]
     pub max_data_size: u64,
 
-    /// Eviction policy at --max-memory and --max-data-size: evict nothing (writes fail), the least recently used
-    /// keys (LRU), or those that expire first
+    /// Eviction policy at --max-memory and --max-data-size: evict nothing (writes fail), the least
+    /// recently used keys (LRU), or those that expire first
     #[arg(long, alias = "maxmemory-policy", value_name = "POLICY", default_value = Policy::default().name(), value_parser = policy())]
     #[arg(help_heading = "Memory")]
     pub max_memory_policy: Policy,

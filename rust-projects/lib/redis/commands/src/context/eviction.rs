@@ -30,8 +30,8 @@ const STEP_BYTES: u64 = 256 << 10;
 /// data is not measured for each write. With `volatile-ttl`, each search for the first expiry entry
 /// must also skip the entries that were evicted before.
 const MIN_STEP_DIVISOR: u64 = 1024;
-/// Time between two evictions against fragmentation, in milliseconds. Memory becomes free only after
-/// compaction, so evicting faster would empty the whole cache.
+/// Time between two evictions against fragmentation, in milliseconds. Memory becomes free only
+/// after compaction, so evicting faster would empty the whole cache.
 const RELIEF_INTERVAL_MS: u64 = 100;
 /// Total length of the keys, in bytes, after which an eviction takes no further key. The keys must
 /// fit into a log entry.
@@ -43,7 +43,8 @@ const RESERVE_DIVISOR: u64 = 24;
 /// [`MIN_CEILING_BYTES`]. It stops the commands that are exempt from the limit, such as XREADGROUP.
 const CEILING_DIVISOR: u64 = 16;
 const MIN_CEILING_BYTES: u64 = 4 << 20;
-/// Memory in bytes up to which settings, users, scripts or functions may be added beyond the ceiling.
+/// Memory in bytes up to which settings, users, scripts or functions may be added beyond the
+/// ceiling.
 const SMALL_COLUMN_BYTES: u64 = 1 << 20;
 
 /// The remaining capacity of the reserve above the memory limit.
@@ -117,8 +118,8 @@ impl Policy {
 /// The size of some records in bytes, as each of the two limits counts it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Size {
-    /// The memory that their keys occupy in the index and in the LRU table. Values are on the disk,
-    /// and do not count.
+    /// The memory that their keys occupy in the index and in the LRU table. Values are on the
+    /// disk, and do not count.
     pub memory: u64,
     /// Their [`Footprint::data_bytes`].
     pub data: u64,

@@ -220,7 +220,8 @@ pub struct ScriptLimits {
 
 impl ScriptLimits {
     /// Returns these limits with at most a third of the memory that is free in `pool`: one for
-    /// the writer's script, one for the scripts of all long reads, and one for the largest of those.
+    /// the writer's script, one for the scripts of all long reads, and one for the largest of
+    /// those.
     #[must_use]
     pub fn within(self, pool: &MemoryPool) -> Self {
         let share = (pool.free() / 3).max(request_memory::GUARANTEED_BYTES / 2);

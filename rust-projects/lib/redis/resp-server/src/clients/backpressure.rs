@@ -2,8 +2,8 @@
 //!
 //! The clients then wait, because their sockets fill up. If all connections waited in the middle of
 //! a request, none could finish it and free its memory. So one of them at a time has the
-//! *overdraft*, and reads on until its request is answered. If its client sends too slowly, it loses
-//! the overdraft, and its request no longer makes others wait.
+//! *overdraft*, and reads on until its request is answered. If its client sends too slowly, it
+//! loses the overdraft, and its request no longer makes others wait.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
