@@ -35,6 +35,7 @@ pub fn watch_resident_memory() {
         let mut watcher = None;
         let mut interval = INTERVAL;
         let mut previous_bytes = 0;
+
         loop {
             thread::sleep(interval);
             allocator::return_free_pages();

@@ -246,7 +246,7 @@ impl MemoryLimit {
     }
 }
 
-/// What a request adds to data that is beyond the ceiling.
+/// The growth that a request causes while the data exceeds its memory ceiling.
 #[derive(Debug, Clone, Copy)]
 pub struct Growth {
     /// The increase of [`Size::memory`].
