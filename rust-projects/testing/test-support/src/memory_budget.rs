@@ -47,6 +47,9 @@ pub fn check_every_command(port: u16, process: u32, collection_bytes: usize) {
     fill(&mut client);
     check_peak(process, "filling the store");
 
+    send_large_requests_together(port);
+    check_peak(process, "concurrent large requests");
+
     let cases = scenarios
         .cases
         .iter()
@@ -168,6 +171,35 @@ pub fn check_slow_sender(port: u16) {
         );
     }
     slow.ask(b"\r\n", b"+OK\r\n");
+}
+
+/// Lets several clients each send the requests that need the most memory, at the same time. The
+/// server may reject any of them.
+fn send_large_requests_together(port: u16) {
+    const CLIENTS: usize = 6;
+    const HOARD: &str =
+        "local all, part = {}, ('x'):rep(2^18) for i = 1, 2^11 do all[i] = part .. i end";
+
+    let value = "x".repeat(8 << 20);
+    let read_many = [&["HMGET", "h"][..], &["large-0"; 2000]].concat();
+    let requests: [&[&str]; 5] = [
+        &["EVAL_RO", HOARD, "0"],
+        &["EVAL", HOARD, "0"],
+        &["SET", "large", &value, "EX", "1000"],
+        &read_many,
+        &["DEL", "large"],
+    ];
+
+    std::thread::scope(|scope| {
+        for first in 0..CLIENTS {
+            let requests = requests.iter().cycle().skip(first).take(requests.len());
+            scope.spawn(move || {
+                let mut client = connect(port);
+                requests.for_each(|request| drop(call(&mut client, request)));
+            });
+        }
+    });
+    call(&mut connect(port), &["DEL", "large"]);
 }
 
 fn run(client: &mut Connection, command: &[String]) -> Reply {

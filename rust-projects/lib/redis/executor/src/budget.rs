@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use commands::clock::StoreTime;
-use commands::{Error, RequestMemory, Result, ScriptLimits, keyspace};
+use commands::{Error, RequestMemory, Result, SMALLER_STEPS, ScriptLimits, keyspace};
 use storage::{Direction, Entries, KeyRange, Keys, Limits, Reader, Usage};
 
 use crate::Request;
@@ -166,10 +166,15 @@ impl Meter<'_> {
         })
     }
 
-    /// Adds the budget's advice to an error about its limits.
-    pub(crate) fn explain(&self, error: Error) -> Error {
+    /// Adds the budget's advice to an error of `request` about its limits.
+    pub(crate) fn explain(&self, error: Error, request: &Request) -> Error {
+        let advice = self.budget.advice;
         match self.name_limit(error) {
-            Error::OverBudget(text) => Error::OverBudget(text + self.budget.advice),
+            // The script usually belongs to a framework, so its user cannot change its commands.
+            Error::OverBudget(text) if request.has_script() => {
+                Error::OverBudget(format!("{text}{advice}. {SMALLER_STEPS}"))
+            }
+            Error::OverBudget(text) => Error::OverBudget(text + advice),
             other => other,
         }
     }

@@ -208,7 +208,7 @@ pub fn execute(
 
     result.map_err(|error| {
         effects.batch.truncate(start);
-        reader.meter.explain(error)
+        reader.meter.explain(error, request)
     })
 }
 

@@ -21,9 +21,21 @@ async function fill(bytes, count) {
   return count;
 }
 
+// `obliterate` first pauses the queue, which is rejected until `clean` has made room.
+async function remove() {
+  for (;;) {
+    await queue.clean(0, 1000, "wait");
+    try {
+      return await queue.obliterate();
+    } catch (error) {
+      if (!error.message.includes("OOM")) throw error;
+    }
+  }
+}
+
 async function main(action, ...numbers) {
   if (action === "fill") console.log(`${await fill(...numbers.map(Number))}`);
-  else await queue.obliterate();
+  else await remove();
   await queue.close();
 }
 

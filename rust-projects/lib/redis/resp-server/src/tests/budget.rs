@@ -71,6 +71,24 @@ fn reply_of_a_script_must_fit_into_the_budget() {
 }
 
 #[test]
+fn script_that_exceeds_any_size_limit_names_a_way_to_delete() {
+    let limits: [fn(&mut Budget); 3] = [
+        |budget| budget.reply_bytes = 50_000,
+        |budget| budget.read_bytes = 50_000,
+        |budget| budget.limits.batch_bytes = 50_000,
+    ];
+
+    for limit in limits {
+        let mut client = Client::new(&Store::new(), 1);
+        client.send(&format!("RPUSH jobs {}", "x".repeat(100_000)));
+        limit(client.budget());
+
+        let script = "EVAL redis.call('rpush','done',redis.call('lrange','jobs',0,-1)[1]) 0";
+        assert_error(&client.send(script), "DEL and FLUSHDB");
+    }
+}
+
+#[test]
 fn only_the_last_version_of_a_record_counts_as_written() {
     let mut client = Client::new(&Store::new(), 1);
     client.send(&format!("SET big {}", "x".repeat(1000)));
