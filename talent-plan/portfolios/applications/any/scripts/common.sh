@@ -19,7 +19,7 @@ need_tools() {
     for tool in "$@"; do
         case $tool in
             node) remedy="install Node.js" ;;
-            zk-prove) remedy="run 'cargo xtask install --to ~/.cargo/bin' in a clone of keyproof" ;;
+            zk-prove) remedy="run 'cargo install --path zk-projects/zk-prove --features noir --locked --debug' in a clone of keyproof" ;;
             *) remedy="run 'npm install' in $top" ;;
         esac
         command -v "$tool" >/dev/null || fail "$tool is not installed; $remedy"
@@ -69,15 +69,17 @@ build_circuit() {
 # Builds a circuit, and writes circuit.r1cs, circuit.sym and witness.wtns to the current directory.
 run_circuit() {
     local project="$top/$1" answer
+    local remedy="'lesson input $1' computes the public values that fit your private ones"
     build_circuit "$1"
 
     if [ -f "$project/circuit.circom" ]; then
         cp "$project"/target/circuit.{r1cs,sym} .
-        zk-prove wtns calculate "$project/target/circuit_js/circuit.wasm" "$2" witness.wtns >/dev/null
+        zk-prove wtns calculate "$project/target/circuit_js/circuit.wasm" "$2" witness.wtns >/dev/null ||
+            fail "the circuit $1 does not accept $2; $remedy"
     else
         # The program reads one input in each line.
         answer=$(tr -d '\n' <"$2" | "$top/target/debug/$1")
-        [ "$answer" = '{"accepted":true}' ] || fail "the circuit $1 does not accept $2: $answer"
+        [ "$answer" = '{"accepted":true}' ] || fail "the circuit $1 does not accept $2: $answer; $remedy"
     fi
 }
 
