@@ -15,6 +15,16 @@ use crate::run::{Error, cannot, command, report};
 /// programs depend on them, so compiling them again is cheap.
 const WITH_OPTIONAL_PARTS: [&str; 3] = ["kvs-server", "raft-sim", "zk-prove"];
 
+/// The packages whose benchmarks must not compile a ZK crate.
+const STORE_BENCHMARKS: [&str; 6] = [
+    "project-2",
+    "project-3",
+    "project-4",
+    "project-5",
+    "raft",
+    "percolator",
+];
+
 /// The output of Cargo's `--unit-graph`.
 #[derive(Deserialize)]
 struct UnitGraph {
@@ -36,8 +46,8 @@ struct Target {
     kind: Vec<String>,
 }
 
-/// Checks that each command uses the features of the largest build, and that no feature for tests
-/// reaches a release build.
+/// Checks that each command uses the features of the largest build, that no feature for tests
+/// reaches a release build, and that the store's benchmarks compile no ZK crate.
 pub(crate) fn run() -> Result<(), Error> {
     let metadata = Metadata::read()?;
     let default = units("test")?;
@@ -67,6 +77,17 @@ pub(crate) fn run() -> Result<(), Error> {
     let release = units("build --release")?;
     findings.extend(recompiled("build --release", &units("bench")?)?);
     findings.extend(recompiled("build --release --bin kvs-server", &release)?);
+
+    for package in STORE_BENCHMARKS {
+        let is_zk =
+            |unit: &&Unit| unit.pkg_id.contains("zk-projects/") || unit.pkg_id.contains("#ark-");
+        if let Some(unit) = units(&format!("bench -p {package}"))?.iter().find(is_zk) {
+            findings.push(format!(
+                "`cargo bench -p {package}` compiles {}",
+                unit.pkg_id
+            ));
+        }
+    }
 
     for Unit {
         pkg_id, features, ..

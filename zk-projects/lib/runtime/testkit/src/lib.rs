@@ -22,8 +22,9 @@
 //!
 //! [`contract`] tests the proofs of a statement with its contract. [`describe_store`] shows in a
 //! test whether the format of an application's directory changed. [`LimitedEngine`] simulates
-//! failed writes.
+//! failed writes, and [`benchmark()`] measures the proofs.
 
+mod benchmark;
 pub mod contract;
 mod engine;
 mod stored;
@@ -116,6 +117,7 @@ use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::SeedableRng;
 use serde_json::Value;
 
+pub use benchmark::benchmark;
 pub use engine::LimitedEngine;
 pub use stored::describe_store;
 

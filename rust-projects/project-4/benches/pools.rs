@@ -2,26 +2,39 @@
 //!
 //! The engines don't sync here, or all results would only show the speed of the disk.
 
+#![allow(clippy::unwrap_used, reason = "a benchmark that fails has no result")]
+
 use std::net::SocketAddr;
 use std::thread;
+use std::time::Duration;
 
-use criterion::{BenchmarkId, Criterion};
+use criterion::{BenchmarkId, Criterion, SamplingMode, Throughput};
 use project_3::KvsClient;
 use project_4::engine::Store;
 use project_4::thread_pool::{NaiveThreadPool, RayonThreadPool, SharedQueueThreadPool};
 use project_4::{KvsEngine, Server, ThreadPool};
-
-use crate::engines::{unsynced_kvs, unsynced_sled};
-use crate::{directory, group};
+use storage::kvs::{LogEngine, Options};
+use storage::{SledEngine, SyncPolicy};
 
 const CLIENTS: usize = 8;
 const REQUESTS_EACH: usize = 64;
 
-pub(crate) fn bench(criterion: &mut Criterion) {
-    let kvs_dir = directory();
-    let sled_dir = directory();
-    let kvs = Store::new(unsynced_kvs(kvs_dir.path()));
-    let sled = Store::new(unsynced_sled(sled_dir.path()));
+fn main() {
+    let criterion = &mut Criterion::default()
+        .sample_size(10)
+        .warm_up_time(Duration::from_millis(300))
+        .measurement_time(Duration::from_secs(1))
+        .configure_from_args();
+
+    bench_pools(criterion);
+    criterion.final_summary();
+}
+
+fn bench_pools(criterion: &mut Criterion) {
+    let [kvs_dir, sled_dir] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let options = Options::default().with_sync(SyncPolicy::Never);
+    let kvs = Store::new(LogEngine::open(kvs_dir.path(), options).unwrap());
+    let sled = Store::new(SledEngine::open(sled_dir.path(), SyncPolicy::Never).unwrap());
 
     // The naive pool has one thread for each connection.
     bench_pool::<NaiveThreadPool>(criterion, "naive/kvs", &kvs, CLIENTS as u32);
@@ -47,8 +60,10 @@ fn bench_pool<P: ThreadPool>(
     let set: Request = |client, key| client.set(key, key).unwrap();
     let get: Request = |client, key| assert_eq!(client.get(key).unwrap().unwrap(), key);
     load(addr, set);
-    for (subject, request) in [("pools/set", set), ("pools/get", get)] {
-        let mut group = group(criterion, subject, CLIENTS * REQUESTS_EACH);
+    for (subject, request) in [("set", set), ("get", get)] {
+        let mut group = criterion.benchmark_group(subject);
+        group.sampling_mode(SamplingMode::Flat);
+        group.throughput(Throughput::Elements((CLIENTS * REQUESTS_EACH) as u64));
         group.bench_function(BenchmarkId::new(name, threads), |bencher| {
             bencher.iter(|| load(addr, request));
         });

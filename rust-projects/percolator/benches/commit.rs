@@ -1,15 +1,28 @@
 //! Transactions that increment 1 or 8 counters, with each commit protocol. The store is in memory,
 //! so the results show the work of Percolator without network or disk.
 
+#![allow(clippy::unwrap_used, reason = "a benchmark that fails has no result")]
+
+use std::time::Duration;
+
 use criterion::{Bencher, BenchmarkId, Criterion};
 use percolator::client::{CommitProtocol, Config};
 use percolator::{Client, Clock, Local};
 use storage::MemoryEngine;
 
-use crate::group;
+fn main() {
+    let criterion = &mut Criterion::default()
+        .sample_size(10)
+        .warm_up_time(Duration::from_millis(300))
+        .measurement_time(Duration::from_secs(1))
+        .configure_from_args();
 
-pub(crate) fn bench(criterion: &mut Criterion) {
-    let mut group = group(criterion, "percolator", 1);
+    bench_protocols(criterion);
+    criterion.final_summary();
+}
+
+fn bench_protocols(criterion: &mut Criterion) {
+    let mut group = criterion.benchmark_group("percolator");
     for (name, commit) in [
         ("two-phase", CommitProtocol::TwoPhases),
         ("async", CommitProtocol::Async),

@@ -1,26 +1,36 @@
 //! Raft with batches of 1 and 64 commands: replication among three cores without network or disk,
 //! and a synced append to the log on disk.
 
+#![allow(clippy::unwrap_used, reason = "a benchmark that fails has no result")]
+
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
-use criterion::{Bencher, BenchmarkId, Criterion};
+use criterion::{Bencher, BenchmarkId, Criterion, Throughput};
 use raft::{Config, Configuration, Core, Entry, Input, LogId, NodeId, Payload, Start, Time, Write};
 use raft_log::{Options, RaftLog};
 use storage::file::RealFs;
 
-use crate::{directory, group};
-
 const COMMAND: &[u8] = &[b'x'; 100];
 const LEADER: NodeId = 1;
 
-pub(crate) fn bench(criterion: &mut Criterion) {
+fn main() {
+    let criterion = &mut Criterion::default()
+        .sample_size(10)
+        .warm_up_time(Duration::from_millis(300))
+        .measurement_time(Duration::from_secs(1))
+        .configure_from_args();
+
     for batch in [1, 64] {
-        group(criterion, "raft", batch)
+        criterion
+            .benchmark_group("raft")
+            .throughput(Throughput::Elements(batch as u64))
             .bench_with_input(BenchmarkId::new("replicate", batch), &batch, replicate)
             .bench_with_input(BenchmarkId::new("append", batch), &batch, append);
     }
+    criterion.final_summary();
 }
 
 fn replicate(bencher: &mut Bencher<'_>, &batch: &usize) {
@@ -61,7 +71,8 @@ fn deliver(cores: &mut [Core], id: NodeId, input: Input) {
 }
 
 fn append(bencher: &mut Bencher<'_>, &batch: &usize) {
-    let directory = directory();
+    // `/tmp` may be in memory, where a sync takes no time.
+    let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let open = || RaftLog::open(Arc::new(RealFs), directory.path(), Options::default()).unwrap();
     let (mut log, _) = open();
     let entry = |index| Entry {

@@ -1,14 +1,16 @@
 //! The server of milestone 5 with 1, 8 and 64 clients. Each write is synced before its reply, so
 //! the results show what group commit gains.
 
-use criterion::{BenchmarkId, Criterion};
+#![allow(clippy::unwrap_used, reason = "a benchmark that fails has no result")]
+
+use std::time::Duration;
+
+use criterion::{BenchmarkId, Criterion, SamplingMode, Throughput};
 use project_5::{KvsClient, Store, serve};
 use storage::kvs::{LogEngine, Options};
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
-
-use crate::{directory, group};
 
 const REQUESTS_EACH: usize = 16;
 
@@ -18,8 +20,20 @@ enum Command {
     Get,
 }
 
-pub(crate) fn bench(criterion: &mut Criterion) {
-    let directory = directory();
+fn main() {
+    let criterion = &mut Criterion::default()
+        .sample_size(10)
+        .warm_up_time(Duration::from_millis(300))
+        .measurement_time(Duration::from_secs(1))
+        .configure_from_args();
+
+    bench_server(criterion);
+    criterion.final_summary();
+}
+
+fn bench_server(criterion: &mut Criterion) {
+    // `/tmp` may be in memory, where a sync takes no time.
+    let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let engine = LogEngine::open(directory.path(), Options::default()).unwrap();
     let runtime = Runtime::new().unwrap();
     let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
@@ -31,7 +45,9 @@ pub(crate) fn bench(criterion: &mut Criterion) {
         let mut clients = (0..count).map(connect).collect();
         runtime.block_on(load(&mut clients, Command::Set));
 
-        let mut group = group(criterion, "project-5", count * REQUESTS_EACH);
+        let mut group = criterion.benchmark_group("project-5");
+        group.sampling_mode(SamplingMode::Flat);
+        group.throughput(Throughput::Elements((count * REQUESTS_EACH) as u64));
         for (name, command) in [("set", Command::Set), ("get", Command::Get)] {
             group.bench_function(BenchmarkId::new(name, count), |bencher| {
                 bencher.iter(|| runtime.block_on(load(&mut clients, command)));

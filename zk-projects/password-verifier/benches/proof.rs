@@ -1,0 +1,5 @@
+//! Measures the time to prove and to verify the statement, with criterion.
+
+fn main() {
+    testkit::benchmark::<password_verifier::Login>();
+}
