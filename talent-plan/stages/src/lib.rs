@@ -8,7 +8,6 @@
 //! The others are in the crate `lesson`, so that testing a milestone compiles no cryptography.
 
 pub mod course;
-mod diagram;
 mod hint;
 mod json_lines;
 pub mod lessons;
@@ -17,6 +16,7 @@ pub mod run;
 mod stage;
 mod strace;
 pub mod tools;
+mod viewer;
 
 pub use hint::Hint;
 pub use json_lines::JsonLines;

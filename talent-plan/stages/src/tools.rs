@@ -20,7 +20,7 @@ const TOOLS: &[(&str, &str)] = &[
     ("strace", "`sudo apt install strace`"),
     (
         "zk-prove",
-        "`cargo xtask install --to ~/.cargo/bin` in a clone of keyproof",
+        "`cargo install --path zk-projects/zk-prove --features noir --locked --debug` in a clone of keyproof",
     ),
 ];
 

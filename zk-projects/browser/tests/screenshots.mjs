@@ -5,6 +5,7 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { dirname, join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
+import { failingRun, MISSING_RESTRICTION } from "./raft-runs.mjs";
 import { invite, logIn, register } from "./served-vote.mjs";
 import { launch, place, run, serve } from "./support.mjs";
 
@@ -146,8 +147,14 @@ async function overview() {
   await wide.locator("main").screenshot({ path: join(images, "overview.png") });
 }
 
+async function raft() {
+  const wide = await browser.newPage({ viewport: { width: 1280, height: 618 } });
+  await wide.goto(failingRun(process.env.LESSON ?? join(root, "target/debug/lesson"), MISSING_RESTRICTION));
+  await wide.screenshot({ path: join(images, "raft-viewer.png") });
+}
+
 // Arguments select some of the pictures.
-const pictures = { login, vote, ballot, prover, overview };
+const pictures = { login, vote, ballot, prover, overview, raft };
 mkdirSync(images, { recursive: true });
 try {
   for (const name of process.argv.length > 2 ? process.argv.slice(2) : Object.keys(pictures)) await pictures[name]();

@@ -12,6 +12,7 @@ mod table;
 mod zero_knowledge;
 
 pub use stages::lessons::{server, story};
+pub use zero_knowledge::{Input, complete_input};
 
 use crate::Lesson;
 

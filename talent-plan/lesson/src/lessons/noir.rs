@@ -1,9 +1,10 @@
-//! The lesson on Noir. The stages prove the learner's compiled program with `zk-prove`.
+//! The lesson on Noir. The first stages execute the learner's compiled program with Noir's own
+//! JavaScript library. Only the audit and the contract need `zk-prove`.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
@@ -54,7 +55,6 @@ pub(super) const LESSONS: &[Lesson] = &[Lesson {
 }];
 
 const TIMEOUT: Duration = Duration::from_secs(300);
-const INSTALL: &str = "this lesson needs zk-prove with Noir; install it with `cargo xtask install --to ~/.cargo/bin` in a clone of keyproof";
 
 /// The private inputs, and their commitment.
 #[derive(Clone, Copy)]
@@ -101,23 +101,66 @@ impl Payroll {
     fn average(&self) -> u64 {
         self.salaries.into_iter().map(u64::from).sum::<u64>() / 4
     }
+
+    /// Writes the program's input to `input.json`, and returns a line about it for a failure.
+    fn write_input(&self, minimum: u32, directory: &Path) -> StageResult<String> {
+        let Self {
+            salaries,
+            salt,
+            commitment,
+        } = self;
+        let input = json!({"salaries": salaries, "salt": salt, "commitment": commitment, "minimum": minimum});
+
+        // `zk-prove` refuses an input file that other users can read.
+        let mut options = OpenOptions::new();
+        options.write(true).create(true).truncate(true).mode(0o600);
+        writeln!(options.open(directory.join("input.json"))?, "{input}")?;
+        Ok(format!("input.json: {input}"))
+    }
+}
+
+/// Returns the path of the compiled program.
+fn compiled_program(trial: &Trial) -> PathBuf {
+    trial.program.command().get_program().into()
+}
+
+fn failure(
+    input: Option<String>,
+    command: String,
+    [expected, got]: [&str; 2],
+    rule: &Rule,
+) -> Stop {
+    Stop::from(Failure {
+        timeline: Vec::from_iter(input),
+        commands: vec![command],
+        expected: expected.to_owned(),
+        got: got.to_owned(),
+        why: rule.why.to_owned(),
+        hint: rule.hint,
+    })
 }
 
 fn inputs(trial: &Trial) -> StageResult {
-    let mut prover = Prover::new(trial)?;
-    let description = prover.json(&["inspect", &prover.file.clone()])?;
+    let file = compiled_program(trial);
+    let program: Value = serde_json::from_slice(&fs::read(&file)?).map_err(std::io::Error::from)?;
+    let abi = &program["abi"];
 
-    let describe = |parameter: &Value| {
-        let text = |name: &str| parameter[name].as_str().unwrap_or_default().to_owned();
-        let public = if parameter["public"] == true {
-            "pub "
-        } else {
-            ""
-        };
-        format!("{}: {public}{}", text("name"), text("type"))
+    let describe = |name: &str, parameter: &Value, kind: &Value| {
+        let is_public = parameter["visibility"] == "public";
+        format!(
+            "{name}: {}{}",
+            if is_public { "pub " } else { "" },
+            type_name(kind)
+        )
     };
-    let parameters = description["parameters"].as_array().into_iter().flatten();
-    let mut got = Vec::from_iter(parameters.map(describe));
+    let mut got = Vec::new();
+    for parameter in abi["parameters"].as_array().into_iter().flatten() {
+        let name = parameter["name"].as_str().unwrap_or_default();
+        got.push(describe(name, parameter, &parameter["type"]));
+    }
+    if let returned @ Value::Object(_) = &abi["return_type"] {
+        got.push(describe("return", returned, &returned["abi_type"]));
+    }
     got.sort();
 
     let expected = [
@@ -128,57 +171,118 @@ fn inputs(trial: &Trial) -> StageResult {
         "salt: Field",
     ];
     if got != expected {
-        return Err(prover.fail(&expected.join(", "), &got.join(", "), &INPUTS));
+        let script = "JSON.stringify(require(process.argv[1]).abi)";
+        let command = format!("node -p '{script}' {}", quote(&file.to_string_lossy()));
+        let texts = [&*expected.join(", "), &*got.join(", ")];
+        return Err(failure(None, command, texts, &INPUTS));
     }
     Ok(None)
 }
 
+/// Returns a type of the program's ABI in the syntax of Noir.
+fn type_name(kind: &Value) -> String {
+    match kind["kind"].as_str().unwrap_or_default() {
+        "field" => "Field".to_owned(),
+        "integer" if kind["sign"] == "unsigned" => format!("u{}", kind["width"]),
+        "integer" => format!("i{}", kind["width"]),
+        "array" => format!("[{}; {}]", type_name(&kind["type"]), kind["length"]),
+        other => other.to_owned(),
+    }
+}
+
 fn commitment(trial: &Trial) -> StageResult {
-    let mut prover = Prover::with_keys(trial)?;
     let honest = PAYROLLS[0];
-    prover.accepts(&PAYROLLS[1], 0, &COMMITMENT)?;
-    prover.accepts(&honest, 0, &COMMITMENT)?;
+    Execution::run(trial, &PAYROLLS[1], 0)?.expect_success(&COMMITMENT)?;
+    Execution::run(trial, &honest, 0)?.expect_success(&COMMITMENT)?;
 
     let mut raised = honest;
     raised.salaries[0] += 400;
-    prover.refuses(
-        &raised,
-        0,
-        "the first salary is not the committed one",
-        &COMMITMENT,
-    )?;
+    Execution::run(trial, &raised, 0)?
+        .expect_failure("the first salary is not the committed one", &COMMITMENT)?;
 
     let salted = Payroll { salt: 0, ..honest };
-    prover.refuses(&salted, 0, "the salt is not the committed one", &COMMITMENT)?;
+    Execution::run(trial, &salted, 0)?
+        .expect_failure("the salt is not the committed one", &COMMITMENT)?;
     Ok(None)
 }
 
 fn minimum(trial: &Trial) -> StageResult {
-    let mut prover = Prover::with_keys(trial)?;
     for payroll in PAYROLLS {
         let lowest = payroll.lowest();
-        prover.accepts(&payroll, lowest, &MINIMUM)?;
-        prover.refuses(
-            &payroll,
-            lowest + 1,
-            "one salary is below the minimum",
-            &MINIMUM,
-        )?;
+        Execution::run(trial, &payroll, lowest)?.expect_success(&MINIMUM)?;
+        Execution::run(trial, &payroll, lowest + 1)?
+            .expect_failure("one salary is below the minimum", &MINIMUM)?;
     }
     Ok(None)
 }
 
 fn average(trial: &Trial) -> StageResult {
-    let mut prover = Prover::with_keys(trial)?;
     for payroll in PAYROLLS.into_iter().chain([LARGEST]) {
-        prover.accepts(&payroll, 0, &AVERAGE)?;
-        let expected = payroll.average().to_string();
-        let got = prover.public_inputs()?.pop().unwrap_or_default();
-        if got != expected {
-            return Err(prover.fail(&format!("the result {expected}"), &got, &AVERAGE));
+        let execution = Execution::run(trial, &payroll, 0)?;
+        execution.expect_success(&AVERAGE)?;
+
+        let expected = format!("returns {}", payroll.average());
+        if execution.printed != expected {
+            return Err(execution.fail(&expected, &AVERAGE));
         }
     }
     Ok(None)
+}
+
+/// One execution of the program by an honest prover, with the starter's script `execute.cjs`.
+struct Execution {
+    input: String,
+    command: String,
+    has_succeeded: bool,
+    /// The returned value, or the failed assertion.
+    printed: String,
+}
+
+impl Execution {
+    fn run(trial: &Trial, payroll: &Payroll, minimum: u32) -> StageResult<Self> {
+        let input = payroll.write_input(minimum, &trial.directory)?;
+        let node = tools::find("node").ok_or_else(|| Stop::NotInstalled(tools::missing("node")))?;
+        // The compiled program is in the project's directory `target`.
+        let project = compiled_program(trial)
+            .ancestors()
+            .nth(2)
+            .map(Path::to_owned);
+        let script = project.unwrap_or_default().join("execute.cjs");
+
+        let mut command = trial.program.with_environment(Command::new(node));
+        command.arg(&script).arg("input.json");
+        let output = Process::run(command.current_dir(&trial.directory), TIMEOUT)?;
+
+        let printed = (output.stdout + &output.stderr).trim().to_owned();
+        if !script.is_file() || !matches!(output.status, Status::Code(0 | 1)) {
+            return Err(Stop::CannotTest(printed));
+        }
+        Ok(Self {
+            input,
+            command: format!("node {} input.json", quote(&script.to_string_lossy())),
+            has_succeeded: output.status == Status::Code(0),
+            printed,
+        })
+    }
+
+    fn expect_success(&self, rule: &Rule) -> StageResult<()> {
+        if !self.has_succeeded {
+            return Err(self.fail("a result for this honest input", rule));
+        }
+        Ok(())
+    }
+
+    fn expect_failure(&self, fault: &str, rule: &Rule) -> StageResult<()> {
+        if self.has_succeeded {
+            return Err(self.fail(&format!("a failed assertion: {fault}"), rule));
+        }
+        Ok(())
+    }
+
+    fn fail(&self, expected: &str, rule: &Rule) -> Stop {
+        let input = Some(self.input.clone());
+        failure(input, self.command.clone(), [expected, &self.printed], rule)
+    }
 }
 
 fn hint(trial: &Trial) -> StageResult {
@@ -195,10 +299,10 @@ fn hint(trial: &Trial) -> StageResult {
 }
 
 fn contract(trial: &Trial) -> StageResult {
-    let mut prover = Prover::with_keys(trial)?;
+    let mut prover = Prover::new(trial)?;
     let payroll = PAYROLLS[0];
     let minimum = 1500;
-    prover.accepts(&payroll, minimum, &COMMITMENT)?;
+    prover.prove(&payroll, minimum)?;
 
     let source = prover
         .run(&["export", "solidity", &prover.file.clone()])?
@@ -276,76 +380,28 @@ impl<'a> Prover<'a> {
 
         Ok(Self {
             trial,
-            zk_prove: zk_prove.ok_or_else(|| Stop::NotInstalled(INSTALL.to_owned()))?,
-            file: trial
-                .program
-                .command()
-                .get_program()
-                .to_string_lossy()
-                .into_owned(),
+            zk_prove: zk_prove.ok_or_else(|| Stop::NotInstalled(tools::missing("zk-prove")))?,
+            file: compiled_program(trial).to_string_lossy().into_owned(),
             input: None,
             command: String::new(),
         })
     }
 
-    fn with_keys(trial: &'a Trial) -> StageResult<Self> {
-        let mut prover = Self::new(trial)?;
-        prover.json(&["setup", &prover.file.clone()])?;
-        Ok(prover)
-    }
-
-    fn accepts(&mut self, payroll: &Payroll, minimum: u32, rule: &Rule) -> StageResult<()> {
-        let output = self.prove(payroll, minimum)?;
-        if output.status != Status::Code(0) {
-            return Err(self.fail("a proof for this honest input", output.stderr.trim(), rule));
-        }
-        Ok(())
-    }
-
-    fn refuses(
-        &mut self,
-        payroll: &Payroll,
-        minimum: u32,
-        fault: &str,
-        rule: &Rule,
-    ) -> StageResult<()> {
-        if self.prove(payroll, minimum)?.status == Status::Code(0) {
-            return Err(self.fail(
-                &format!("a failed assertion: {fault}"),
-                "a valid proof",
-                rule,
-            ));
-        }
-        Ok(())
-    }
-
-    fn prove(&mut self, payroll: &Payroll, minimum: u32) -> StageResult<Output> {
+    /// Creates the keys, and a proof for an honest input.
+    fn prove(&mut self, payroll: &Payroll, minimum: u32) -> StageResult<()> {
+        self.json(&["setup", &self.file.clone()])?;
         self.write_input(payroll, minimum)?;
-        self.run(&["prove", &self.file.clone(), "--input", "input.json"])
-    }
 
-    /// Returns the public inputs of the last proof. The returned value is the last one.
-    fn public_inputs(&self) -> StageResult<Vec<String>> {
-        let file = fs::read(self.trial.directory.join("proof/public.json"))?;
-        Ok(serde_json::from_slice(&file).map_err(std::io::Error::from)?)
+        let output = self.run(&["prove", &self.file.clone(), "--input", "input.json"])?;
+        if output.status != Status::Code(0) {
+            let expected = "a proof for this honest input";
+            return Err(self.fail(expected, output.stderr.trim(), &COMMITMENT));
+        }
+        Ok(())
     }
 
     fn write_input(&mut self, payroll: &Payroll, minimum: u32) -> StageResult<()> {
-        let Payroll {
-            salaries,
-            salt,
-            commitment,
-        } = payroll;
-        let input = json!({"salaries": salaries, "salt": salt, "commitment": commitment, "minimum": minimum});
-
-        // `zk-prove` refuses an input file that other users can read.
-        let mut options = OpenOptions::new();
-        options.write(true).create(true).truncate(true).mode(0o600);
-        writeln!(
-            options.open(self.trial.directory.join("input.json"))?,
-            "{input}"
-        )?;
-        self.input = Some(format!("input.json: {input}"));
+        self.input = Some(payroll.write_input(minimum, &self.trial.directory)?);
         Ok(())
     }
 
@@ -382,9 +438,9 @@ impl<'a> Prover<'a> {
             TIMEOUT,
         )?;
         match output.status {
-            _ if output.stderr.contains("without Noir") => {
-                Err(Stop::NotInstalled(INSTALL.to_owned()))
-            }
+            _ if output.stderr.contains("without Noir") => Err(Stop::NotInstalled(
+                tools::missing("zk-prove").replacen("zk-prove", "zk-prove with Noir", 1),
+            )),
             Status::Code(0 | 1) => Ok(output),
             _ => Err(self.cannot_test(&output)),
         }
@@ -397,14 +453,12 @@ impl<'a> Prover<'a> {
     }
 
     fn fail(&self, expected: &str, got: &str, rule: &Rule) -> Stop {
-        Stop::from(Failure {
-            timeline: Vec::from_iter(self.input.clone()),
-            commands: vec![self.command.clone()],
-            expected: expected.to_owned(),
-            got: got.to_owned(),
-            why: rule.why.to_owned(),
-            hint: rule.hint,
-        })
+        failure(
+            self.input.clone(),
+            self.command.clone(),
+            [expected, got],
+            rule,
+        )
     }
 }
 

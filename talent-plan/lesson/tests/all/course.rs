@@ -33,11 +33,11 @@ fn plan(directory: &Path, arguments: &[&str]) -> Vec<Value> {
 
 /// Returns the items of the plan, read in the repository of keyproof, whose starters are not
 /// progress.
-fn plan_items(arguments: &[&str]) -> Vec<Value> {
+pub(crate) fn plan_items(arguments: &[&str]) -> Vec<Value> {
     plan(&course::path("").expect("the course"), arguments)
 }
 
-fn read_page(name: &str) -> String {
+pub(crate) fn read_page(name: &str) -> String {
     fs::read_to_string(course::path(name).expect("the course")).expect(name)
 }
 

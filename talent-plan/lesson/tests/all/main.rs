@@ -6,4 +6,6 @@ mod course;
 mod demos;
 mod portfolio;
 mod project;
+mod roadmap;
 mod solutions;
+mod viewer;

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use lesson::project::Project;
+use lesson::{Series, lessons};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
 use tempfile::TempDir;
@@ -164,6 +165,33 @@ fn current_stage_runs_first_and_earlier_ones_still_count() {
     let (current, earlier) = printed.split_once("earlier stages").unwrap();
     assert!(current.contains("5/5") && earlier.contains("FAILED"));
     assert_eq!((&*open().lesson, &*open().stage), ("1", "version"));
+}
+
+#[test]
+#[ignore = "needs Python"]
+fn lesson_does_not_count_if_it_breaks_an_earlier_one() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let replication = lessons::find("2b").unwrap();
+    let solved = replication.with_earlier();
+    let mut project = Project::create(directory.path(), replication, &solved, "python").unwrap();
+    project.save_progress("2b", "entries").unwrap();
+
+    // Only lab 2A checks that the same seed gives the same run.
+    let path = project.directory.join("election.py");
+    let source = fs::read_to_string(&path).unwrap();
+    let seeded = r#"random.Random(event["seed"])"#;
+    let changed = source.replace(seeded, "random.Random()");
+    fs::write(path, changed).unwrap();
+
+    let output = lesson(&project.directory).output().unwrap();
+
+    let printed = String::from_utf8(output.stdout).unwrap();
+    assert_eq!(output.status.code(), Some(1), "{printed}");
+    assert!(
+        printed.contains("--lesson 2a --stage repeatable"),
+        "{printed}"
+    );
+    assert_eq!(Project::open(&project.directory).unwrap().lesson, "2b");
 }
 
 #[test]

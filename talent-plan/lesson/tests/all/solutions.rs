@@ -349,6 +349,17 @@ fn solutions_pass_but_starters_and_bugs_fail() {
 }
 
 #[test]
+#[ignore = "needs Go"]
+fn go_solutions_pass() {
+    for lesson in lessons::all() {
+        let solution = course::path(&format!("solutions/{}/go", lesson.name)).unwrap();
+        if solution.exists() {
+            solution_passes(lesson, "go");
+        }
+    }
+}
+
+#[test]
 fn each_stage_has_a_bug_that_fits_the_solution() {
     for lesson in lessons::all() {
         let Bugs {

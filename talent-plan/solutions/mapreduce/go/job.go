@@ -2,7 +2,6 @@ package main
 
 import (
 	"hash/fnv"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -43,8 +42,12 @@ func reduceTask(pairs []pair) []pair {
 		for i > 0 && (count > best[i-1].count || count == best[i-1].count && url < best[i-1].url) {
 			i--
 		}
-		best = slices.Insert(best, i, pair{url, count})
-		best = best[:min(len(best), 10)]
+		best = append(best, pair{})
+		copy(best[i+1:], best[i:])
+		best[i] = pair{url, count}
+		if len(best) > 10 {
+			best = best[:10]
+		}
 	}
 	return best
 }

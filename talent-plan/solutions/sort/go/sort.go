@@ -1,7 +1,5 @@
 package main
 
-import "slices"
-
 // Insertion sort is faster than merge sort up to this length.
 const short = 16
 
@@ -10,11 +8,11 @@ func merge(left, right, output []int64) {
 	l, r := 0, 0
 	for l < len(left) && r < len(right) {
 		// Go compiles this form without a jump. The processor would mispredict half of the jumps.
-		fromLeft := 0
-		if left[l] <= right[r] {
-			fromLeft = 1
+		smaller, fromLeft := right[r], 0
+		if candidate := left[l]; candidate <= smaller {
+			smaller, fromLeft = candidate, 1
 		}
-		output[l+r] = min(left[l], right[r])
+		output[l+r] = smaller
 		l += fromLeft
 		r += 1 - fromLeft
 	}
@@ -24,7 +22,7 @@ func merge(left, right, output []int64) {
 
 // mergeSort sorts the numbers with up to this number of goroutines.
 func mergeSort(numbers []int64, threads int) {
-	sortInto(slices.Clone(numbers), numbers, threads)
+	sortInto(append([]int64(nil), numbers...), numbers, threads)
 }
 
 // sortInto sorts target. Both slices must hold the same numbers. They swap their roles at each level, so no level allocates.

@@ -8,7 +8,8 @@ mod percolator;
 mod raft;
 pub mod server;
 
-use crate::{Stage, StageResult, Trial};
+use crate::viewer::Run;
+use crate::{Stage, StageResult, Stop, Trial};
 
 /// A page of the course with stages.
 pub struct Lesson {
@@ -52,9 +53,33 @@ pub fn find(name: &str) -> Option<&'static Lesson> {
     all().find(|lesson| lesson.name == name)
 }
 
-/// Runs a typical scenario of `lesson`. Returns the events that changed something, and the result
-/// of the run. Returns `None` if the lesson has no simulator.
-pub fn story(lesson: &Lesson, trial: &Trial, seed: u64) -> Option<(Vec<String>, StageResult<()>)> {
+/// One simulated run, for a reader.
+pub struct Story {
+    /// The events that changed something, one in each line.
+    pub lines: Vec<String>,
+    /// A self-contained web page that steps through the run.
+    pub page: String,
+    /// The result of the run.
+    pub outcome: StageResult<()>,
+}
+
+impl Story {
+    fn new(lines: Vec<String>, run: Run, outcome: StageResult<()>) -> Self {
+        let failure = match &outcome {
+            Err(Stop::Failed(failure)) => Some(&**failure),
+            _ => None,
+        };
+
+        Self {
+            lines,
+            page: run.page(failure),
+            outcome,
+        }
+    }
+}
+
+/// Runs a typical scenario of `lesson`. Returns `None` if the lesson has no simulator.
+pub fn story(lesson: &Lesson, trial: &Trial, seed: u64) -> Option<Story> {
     match lesson.series {
         "percolator" => Some(percolator::story(trial, seed)),
         _ => raft::story(lesson, trial, seed),

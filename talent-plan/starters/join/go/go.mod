@@ -1,3 +1,3 @@
 module go-join
 
-go 1.21
+go 1.19

@@ -16,6 +16,8 @@ type table struct {
 }
 
 func main() {
+	defer profile()()
+
 	if len(os.Args) != 5 {
 		log.Fatal("usage: LEFT COLUMNS RIGHT COLUMNS")
 	}

@@ -16,6 +16,8 @@ type pair struct {
 }
 
 func main() {
+	defer profile()()
+
 	switch args := os.Args[1:]; {
 	case len(args) == 3 && args[0] == "map":
 		for partition, pairs := range mapTask(read(args[2]), number(args[1])) {

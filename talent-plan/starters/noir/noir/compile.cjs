@@ -10,8 +10,7 @@ let noir;
 try {
   noir = require('@noir-lang/noir_wasm');
 } catch {
-  fail(`The Noir compiler is not installed. Run this command in ${__dirname}:
-    npm install --prefix . @noir-lang/noir_wasm@1.0.0-beta.26`);
+  fail(`The Noir compiler is not installed. Run \`npm install\` in ${__dirname}.`);
 }
 
 const quiet = () => {};

@@ -5,11 +5,13 @@ import (
 	"encoding/binary"
 	"log"
 	"os"
-	"slices"
+	"sort"
 	"strconv"
 )
 
 func main() {
+	defer profile()()
+
 	switch args := os.Args[1:]; {
 	case len(args) == 4 && args[0] == "merge":
 		left, right := read(args[1]), read(args[2])
@@ -24,7 +26,7 @@ func main() {
 		write(args[3], numbers)
 	case len(args) == 3 && args[0] == "standard":
 		numbers := read(args[1])
-		slices.Sort(numbers)
+		sort.Slice(numbers, func(i, j int) bool { return numbers[i] < numbers[j] })
 		write(args[2], numbers)
 	default:
 		log.Fatal("usage: merge LEFT RIGHT OUTPUT | sort THREADS INPUT OUTPUT | standard INPUT OUTPUT")

@@ -3,6 +3,7 @@
 mod compare;
 mod embedded;
 mod hint;
+mod input;
 mod new;
 mod plan;
 mod repair;
@@ -47,8 +48,10 @@ enum Command {
     Hint(hint::Arguments),
     /// Benchmark your store against the project's under the same workload
     Compare(compare::Arguments),
-    /// Print the trace of one simulated run of Raft or Percolator
+    /// Show one simulated run of Raft or Percolator, as text or as a web page
     Story(story::Arguments),
+    /// Complete your own input for a circuit with its commitment and its Merkle path
+    Input(input::Arguments),
     /// Run the stages of all finished lessons, and print a page about the results
     #[command(after_help = "Example:\n  lesson report > REPORT.md")]
     Report,
@@ -78,6 +81,7 @@ fn main() -> ExitCode {
             Some(Command::Hint(arguments)) => hint::run(&arguments),
             Some(Command::Compare(arguments)) => compare::run(&arguments),
             Some(Command::Story(arguments)) => story::run(&arguments),
+            Some(Command::Input(arguments)) => input::run(&arguments),
             Some(Command::Report) => report::run(),
             Some(Command::List(arguments)) => plan::list(&arguments),
             Some(Command::Done(arguments)) => plan::done(&arguments),

@@ -12,7 +12,7 @@ use lesson::{Error, Lesson, Program, Series, Stage, course, lessons};
 
 use crate::hint;
 
-#[derive(clap::Args)]
+#[derive(Clone, clap::Args)]
 pub(crate) struct Arguments {
     /// Test this lesson instead of the current one, for example 2 or 2a
     #[arg(long, value_name = "LESSON", value_parser = lessons::find)]
@@ -38,7 +38,11 @@ pub(crate) struct Arguments {
 }
 
 /// A stage that did not pass.
-type NotPassed = (&'static Stage, Report);
+struct NotPassed {
+    lesson: &'static Lesson,
+    stage: &'static Stage,
+    report: Report,
+}
 
 pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
     if let (Some(lesson), Some(program)) = (
@@ -139,24 +143,33 @@ fn test_project(
     let is_current = |stage: &Stage| lesson.name == current.name && stage.name == project.stage;
     let start = lesson.stages.iter().position(is_current);
     let start = start.filter(|_| !arguments.all).unwrap_or(0);
-    let first = run_stages(arguments, lesson, start, program, &project.failures())?;
+    let mut first = run_stages(arguments, lesson, start, program, &project.failures())?;
+    if first.is_none() && arguments.stage.is_none() {
+        first = run_earlier_lessons(arguments, lesson, &project, program)?;
+    }
 
-    let hint = first.as_ref().and_then(|(stage, report)| {
-        Some((
-            report.failure()?.hint,
-            format!("lesson {}, stage `{}`", lesson.name, stage.name),
-        ))
+    let hint = first.as_ref().and_then(|first| {
+        let place = format!("lesson {}, stage `{}`", first.lesson.name, first.stage.name);
+        Some((first.report.failure()?.hint, place))
     });
     let mut advice = hint
         .as_ref()
         .map(|_| "Run `lesson hint` for a hint.".to_owned());
     hint::save(&project, hint)?;
 
+    let regression = first.as_ref().filter(|it| it.lesson.name != lesson.name);
+    if let (Some(advice), Some(regression)) = (&mut advice, regression) {
+        *advice += &format!(
+            "\nLesson {} counts as passed only if the earlier lessons still pass. To repeat only this stage, run `lesson --lesson {} --stage {}`.",
+            lesson.name, regression.lesson.name, regression.stage.name
+        );
+    }
+
     if lesson.name == current.name && arguments.stage.is_none() {
         match (&first, lesson.next(&project.language)) {
             // A finished lesson stays finished, so that `lesson report` shows the new failure.
-            (Some(_), _) if project.stage == DONE => {}
-            (Some((stage, _)), _) => project.save_progress(lesson.name, stage.name)?,
+            (Some(_), _) if project.stage == DONE || regression.is_some() => {}
+            (Some(first), _) => project.save_progress(lesson.name, first.stage.name)?,
             (None, Some(next)) => project.save_progress(next.name, next.stages[0].name)?,
             (None, None) => project.save_progress(lesson.name, DONE)?,
         }
@@ -169,6 +182,37 @@ fn test_project(
         writeln!(command_line::stdout(), "\n{advice}")?;
     }
     Ok(exit_code(first.as_ref()))
+}
+
+/// Runs the earlier lessons of the same program, because `lesson` may have rewritten their code.
+/// Returns the first stage that did not pass.
+fn run_earlier_lessons(
+    arguments: &Arguments,
+    lesson: &Lesson,
+    project: &Project,
+    program: &Program,
+) -> Result<Option<NotPassed>, Error> {
+    let mut lessons = lesson.earlier();
+    lessons.retain(|earlier| earlier.allows(&project.language));
+    if !lessons.is_empty() && !arguments.json {
+        writeln!(
+            command_line::stdout(),
+            "\nThe earlier lessons must still pass:"
+        )?;
+    }
+
+    // A longer search is meant for the lesson that the learner has chosen.
+    let arguments = Arguments {
+        seeds: None,
+        ..arguments.clone()
+    };
+    for earlier in lessons {
+        let first = run_stages(&arguments, earlier, 0, program, &project.failures())?;
+        if first.is_some() {
+            return Ok(first);
+        }
+    }
+    Ok(None)
 }
 
 /// Returns the advice for a learner who has passed all stages of `lesson`.
@@ -201,7 +245,7 @@ fn what_comes_next(lesson: &Lesson, project: &Project) -> Result<String, Error> 
 /// ones. They run last.
 fn run_stages(
     arguments: &Arguments,
-    lesson: &Lesson,
+    lesson: &'static Lesson,
     start: usize,
     program: &Program,
     failures: &Path,
@@ -241,7 +285,11 @@ fn run_stages(
         stdout.flush()?;
 
         if report.outcome.is_err() {
-            first.get_or_insert((stage, report));
+            first.get_or_insert(NotPassed {
+                lesson,
+                stage,
+                report,
+            });
             if !arguments.all {
                 break;
             }
@@ -271,7 +319,7 @@ fn print_report(stdout: &mut impl Write, report: &Report) -> io::Result<()> {
 fn exit_code(first: Option<&NotPassed>) -> ExitCode {
     ExitCode::from(match first {
         None => 0,
-        Some((_, report)) if report.failure().is_some() => 1,
+        Some(first) if first.report.failure().is_some() => 1,
         Some(_) => 2,
     })
 }

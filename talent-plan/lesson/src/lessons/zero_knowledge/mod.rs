@@ -6,6 +6,7 @@ mod budget;
 mod capstone;
 mod circuit;
 mod forge;
+mod input;
 mod login;
 mod membership;
 mod mixer;
@@ -16,7 +17,11 @@ mod statement;
 mod token;
 mod vote;
 
-use crate::Lesson;
+pub use input::Input;
+use serde_json::{Map, Value};
+
+use self::statement::Statement;
+use crate::{Error, Lesson};
 
 pub(super) const LESSONS: &[Lesson] = &[
     password::LESSON,
@@ -32,30 +37,51 @@ pub(super) const LESSONS: &[Lesson] = &[
     audit::LESSON,
 ];
 
+/// The statements of the first [`LESSONS`], in which the learner writes a circuit from scratch.
+const STATEMENTS: [Statement; 8] = [
+    password::STATEMENT,
+    membership::STATEMENT,
+    mixer::STATEMENT,
+    vote::STATEMENT,
+    budget::STATEMENT,
+    token::STATEMENT,
+    rollup::STATEMENT,
+    login::STATEMENT,
+];
+
+/// Returns the input for the circuit of `lesson` that has the `chosen` values. Each other value is
+/// computed from them, or else is that of the lesson's example.
+///
+/// # Errors
+///
+/// Fails if the lesson has no circuit, or if a name or a value does not fit it.
+pub fn complete_input(lesson: &Lesson, chosen: &Map<String, Value>) -> Result<Input, Error> {
+    let names = Vec::from_iter(LESSONS[..STATEMENTS.len()].iter().map(|it| it.name));
+    let Some(position) = names.iter().position(|name| *name == lesson.name) else {
+        let names = names.join(", ");
+        return Err(format!(
+            "lesson {} has no such input; use one of {names}",
+            lesson.name
+        )
+        .into());
+    };
+    input::complete(STATEMENTS[position], chosen)
+}
+
 #[cfg(test)]
 mod tests {
     use std::path::Path;
 
-    use serde_json::Value;
-
     use super::*;
     use crate::{Hint, course};
 
-    const STATEMENTS: [statement::Statement; 9] = [
-        password::STATEMENT,
-        membership::STATEMENT,
-        mixer::STATEMENT,
-        vote::STATEMENT,
-        budget::STATEMENT,
-        token::STATEMENT,
-        rollup::STATEMENT,
-        login::STATEMENT,
-        audit::STATEMENT,
-    ];
+    fn all_statements() -> impl Iterator<Item = Statement> {
+        STATEMENTS.into_iter().chain([audit::STATEMENT])
+    }
 
     #[test]
     fn honest_examples_are_true_and_attacks_are_false() {
-        for statement in STATEMENTS {
+        for statement in all_statements() {
             let ordinary = statement.ordinary();
             assert!(ordinary.broken.is_empty());
             for rule in &ordinary.rules {
@@ -74,8 +100,7 @@ mod tests {
 
     #[test]
     fn example_inputs_of_the_starters_are_valid() {
-        // The last statement is that of `audit`, which has no example.
-        for (lesson, statement) in LESSONS.iter().zip(&STATEMENTS[..8]) {
+        for (lesson, statement) in LESSONS.iter().zip(STATEMENTS) {
             for language in ["rust", "circom"] {
                 let files = course::files(lesson, &[], language).unwrap();
                 let input: Value = files[Path::new("input.json")].parse().unwrap();
@@ -86,7 +111,7 @@ mod tests {
 
     #[test]
     fn hints_point_to_code_in_both_languages() {
-        for statement in STATEMENTS {
+        for statement in all_statements() {
             let rules = statement.ordinary().rules;
             let all = rules.iter().map(|rule| rule.code).chain([statement.code]);
             for solution in all.flat_map(|code| [code.circom, code.rust]) {

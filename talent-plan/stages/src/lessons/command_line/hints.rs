@@ -63,7 +63,7 @@ pub(super) const ESCAPE: Hint = Hint {
 
 pub(super) const COMPACTION: Hint = Hint {
     question: "Which records of your file will never be read again?",
-    idea: "Count the bytes of replaced values. When they exceed 1 MB, write only the current values to a new file, and rename it to the name of the log.",
+    idea: "Count the bytes of replaced and of removed values. When they exceed 1 MB, write only the current values to a new file, and rename it to the name of the log.",
     solution: ("2/rust/src/store.rs", "fn compact("),
 };
 

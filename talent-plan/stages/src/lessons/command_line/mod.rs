@@ -141,7 +141,7 @@ fn set(trial: &Trial) -> StageResult {
 }
 
 fn wrong_arguments(trial: &Trial) -> StageResult {
-    let why = "if the command or the number of arguments is wrong, the program prints an error to standard error.";
+    let why = "if the command or the number of arguments is wrong, the program prints an error to standard error, and exits with code 2. clap does this from version 3 on, but clap 2 exits with 1.";
     let lines = [
         "",
         "fly a",
@@ -228,7 +228,6 @@ fn any_text(trial: &Trial) -> StageResult {
 }
 
 fn compaction(trial: &Trial) -> StageResult {
-    const SIZE_LIMIT: usize = 5_000_000;
     let why =
         "compaction must keep the newest value of each key, and must not restore a removed key.";
     let mut store = Store::empty(trial, why, hints::COMPACTION_KEEPS)?;
@@ -246,17 +245,35 @@ fn compaction(trial: &Trial) -> StageResult {
     store.get("removed", &[None])?;
     store.get("a", &[Some(&store::large(store::OVERWRITES))])?;
 
-    let size = size(&store.files()?);
-    if size > SIZE_LIMIT {
-        store.why =
-            "one key was set 100 times to a value of 100 kB. Only the last value is still needed."
-                .into();
-        store.hint = hints::COMPACTION;
-        store.commands.push("du --bytes --summarize".into());
-        let got = format!("{:.1} MB", size as f64 / 1e6);
-        return Err(store.failure("at most 5 MB in the directory", &got));
+    let why =
+        "one key was set 100 times to a value of 100 kB. Only the last value is still needed.";
+    expect_small_directory(&mut store, why)?;
+
+    let why = "`set` and `rm` must keep working after a compaction.";
+    let mut store = Store::empty(trial, why, hints::COMPACTION_KEEPS)?;
+    for number in 1..=store::OVERWRITES {
+        store.set_and_remove(number)?;
     }
+
+    let why =
+        "100 keys were each set to a value of 100 kB, and then removed. No value is still needed.";
+    expect_small_directory(&mut store, why)?;
     Ok(None)
+}
+
+fn expect_small_directory(store: &mut Store<'_>, why: &str) -> StageResult<()> {
+    const SIZE_LIMIT: usize = 5_000_000;
+
+    let size = size(&store.files()?);
+    if size <= SIZE_LIMIT {
+        return Ok(());
+    }
+
+    store.why = why.into();
+    store.hint = hints::COMPACTION;
+    store.commands.push("du --bytes --summarize".into());
+    let got = format!("{:.1} MB", size as f64 / 1e6);
+    Err(store.failure("at most 5 MB in the directory", &got))
 }
 
 fn full_disk(trial: &Trial) -> StageResult {

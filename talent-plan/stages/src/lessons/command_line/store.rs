@@ -243,6 +243,28 @@ impl<'a> Store<'a> {
         self.check(&output, &[Reply::silent(0)])
     }
 
+    /// Sets the key `number` to a [`large`] value, and removes it. The numbers count up from 1, and
+    /// a failure shows all these commands as one loop.
+    pub(super) fn set_and_remove(&mut self, number: usize) -> StageResult<()> {
+        let key = number.to_string();
+        let outputs = [
+            self.run(&["set", &key, &large(number)])?,
+            self.run(&["rm", &key])?,
+        ];
+
+        // Remove these commands and, from the second call on, the loop of the previous call.
+        self.commands
+            .truncate(self.commands.len() - 1 - number.min(2));
+        let program = &self.trial.program;
+        let set = format!("{program} set $i \"$(printf %0{LARGE_LENGTH}d $i)\"");
+        self.commands.push(format!(
+            "for i in $(seq {number}); do {set}; {program} rm $i; done"
+        ));
+
+        let mut outputs = outputs.iter();
+        outputs.try_for_each(|output| self.check(output, &[Reply::silent(0)]))
+    }
+
     /// Returns the failure for the `output` of the last command.
     pub(super) fn wrong_output(&mut self, expected: &str, output: &Output) -> Stop {
         let errors = last_lines(&output.stderr, 5, "standard error: ");

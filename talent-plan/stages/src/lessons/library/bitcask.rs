@@ -61,10 +61,10 @@ const MERGE: Check = Check {
         include_str!("checks/large_data.rs")
     ),
     rule: Rule {
-        why: "64 MB of values are written in each of four rounds. Compaction must stream them, update their offsets, and keep space amplification within 3 and write amplification within 5.",
+        why: "64 MB of values are written in each of four rounds. Compaction must stream them, update their offsets, and keep space amplification within 3 and write amplification within 5. Removed values are garbage too.",
         hint: Hint {
             question: "How many bytes does one compaction copy, and how many does it free? Which file do your offsets refer to afterwards?",
-            idea: "Compact when the garbage exceeds both 1 MB and the live data. Copy one record at a time, and note its new offset. After the rename, replace the file handle and the keydir together.",
+            idea: "Count each overwritten or removed record as garbage, and compact when the garbage exceeds both 1 MB and the live data. Copy one record at a time, and note its new offset. After the rename, replace the file handle and the keydir together.",
             solution: ("bitcask/rust/src/store.rs", "fn compact("),
         },
     },

@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 use simulation::{Network, Queue, Random, Time};
 
 use super::hints;
-use crate::diagram::{self, Step};
+use crate::viewer::{Run, Step};
 use crate::{Failure, Hint, JsonLines, StageResult, Stop, Trial};
 
 /// The time in milliseconds within which a call must return on a working network.
@@ -494,8 +494,17 @@ impl<'a> Cluster<'a> {
         steps.filter(|step| !step.is_routine).map(line).collect()
     }
 
-    /// Adds the last calls, faults and messages of this scenario to `failure`. Draws a diagram in
-    /// which the last step of `node` is marked.
+    /// Returns this scenario for the viewer.
+    pub(super) fn view(&self) -> Run {
+        Run {
+            title: format!("Percolator. {}", self.scenario),
+            steps: self.timeline[self.first_line..].to_vec(),
+            ..Run::default()
+        }
+    }
+
+    /// Adds the last calls, faults and messages of this scenario to `failure`. Writes the viewer,
+    /// in which the last step of `node` is marked.
     fn with_timeline(&self, node: &str, mut failure: Failure) -> Stop {
         let all: String = self.timeline.iter().map(|step| line(step) + "\n").collect();
         let lines = self.timeline[self.first_line..].iter().rev().enumerate();
@@ -510,12 +519,12 @@ impl<'a> Cluster<'a> {
         lines.reverse();
         failure.timeline = lines;
 
-        let mut steps = self.timeline[self.first_line..].to_vec();
+        let mut run = self.view();
         let is_own = |step: &&mut Step| step.node.as_deref() == Some(node);
-        if let Some(last) = steps.iter_mut().rfind(is_own) {
+        if let Some(last) = run.steps.iter_mut().rfind(is_own) {
             last.is_marked = true;
         }
-        diagram::write(&self.trial.directory, &steps, &mut failure);
+        run.attach_to(&mut failure, &self.trial.directory);
         failure.into()
     }
 

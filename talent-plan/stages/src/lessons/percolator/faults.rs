@@ -6,6 +6,8 @@ use serde_json::{Value, json};
 use super::cluster::{Action, CALL_LIMIT, Cluster};
 use super::hints;
 use super::isolation::{ONE as READER, TWO};
+use crate::lessons::Story;
+use crate::viewer::Run;
 use crate::{Hint, StageResult, Trial};
 
 /// The highest number of messages after which a fault begins. A commit of two keys needs about ten.
@@ -319,13 +321,13 @@ pub(super) fn late_messages(trial: &Trial) -> StageResult {
 }
 
 /// Lets a writer die during its commit, and a reader clean up. The `seed` counts the last messages
-/// of the commit that are never sent. Returns the events, and the result of the run.
-pub(in crate::lessons) fn story(trial: &Trial, seed: u64) -> (Vec<String>, StageResult<()>) {
+/// of the commit that are never sent.
+pub(in crate::lessons) fn story(trial: &Trial, seed: u64) -> Story {
     // Two prewrites, a timestamp and two commits.
     const MESSAGES: u64 = 5;
     let mut cluster = match Cluster::start(trial, hints::RESOLVE) {
         Ok(cluster) => cluster,
-        Err(stop) => return (Vec::new(), Err(stop)),
+        Err(stop) => return Story::new(Vec::new(), Run::default(), Err(stop)),
     };
 
     let writer = TWO;
@@ -354,5 +356,5 @@ pub(in crate::lessons) fn story(trial: &Trial, seed: u64) -> (Vec<String>, Stage
     };
 
     let outcome = run();
-    (cluster.story(), outcome)
+    Story::new(cluster.story(), cluster.view(), outcome)
 }

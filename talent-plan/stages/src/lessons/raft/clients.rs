@@ -9,7 +9,7 @@ use simulation::history::{Call, Operation, Response, Verdict};
 use super::answer::Reply;
 use super::cluster::{Cluster, Due, Source};
 use super::rules;
-use crate::StageResult;
+use crate::{StageResult, viewer};
 
 /// A client asks the next server after this many milliseconds without a reply.
 const RETRY_MS: u64 = 100;
@@ -30,6 +30,19 @@ pub(super) struct Clients {
     requests: Vec<Request>,
 }
 
+impl Clients {
+    /// Returns all requests for the viewer.
+    pub(super) fn bars(&self) -> Vec<viewer::Request> {
+        self.requests.iter().map(Request::bar).collect()
+    }
+
+    /// Returns the answers with the replies that no order explains.
+    pub(super) fn conflicting_replies(&self) -> impl Iterator<Item = Source> {
+        let conflicting = self.requests.iter().filter(|it| it.is_conflicting);
+        conflicting.filter_map(|request| request.answer)
+    }
+}
+
 #[derive(Default)]
 struct Client {
     /// The server that the client asks.
@@ -46,6 +59,10 @@ struct Request {
     client: u64,
     key: &'static str,
     call: Call,
+    /// The answer of a server that contained the reply.
+    answer: Option<Source>,
+    /// True if its result is one of those that no order explains.
+    is_conflicting: bool,
 }
 
 impl Request {
@@ -67,12 +84,41 @@ impl Request {
         }
     }
 
+    /// Returns the time and the result of the reply, if there is one.
+    fn reply(&self) -> Option<(u64, Value)> {
+        let (at, response) = self.call.returned?;
+        let result = match response {
+            Response::Done => json!("OK"),
+            Response::Number(number) => json!(number),
+            Response::Value(value) => json!(value),
+        };
+        Some((at, result))
+    }
+
+    fn bar(&self) -> viewer::Request {
+        let key = self.key;
+        let label = match (self.call.operation, self.reply()) {
+            (Operation::Set(value), _) => format!("put {key} {value}"),
+            (Operation::Increment, None) => format!("incr {key}"),
+            (Operation::Increment, Some((_, result))) => format!("incr {key} → {result}"),
+            (_, None) => format!("get {key}"),
+            (_, Some((_, result))) => format!("get {key} → {result}"),
+        };
+
+        viewer::Request {
+            client: self.client,
+            label,
+            sent_ms: self.call.called,
+            replied_ms: self.call.returned.map(|(at, _)| at),
+            step: self.answer.map(Source::step_id),
+            is_marked: self.is_conflicting,
+        }
+    }
+
     fn describe(&self) -> String {
-        let end = match self.call.returned {
+        let end = match self.reply() {
             None => "no reply yet".to_owned(),
-            Some((at, Response::Done)) => format!("\"OK\" at {at}"),
-            Some((at, Response::Number(number))) => format!("{number} at {at}"),
-            Some((at, Response::Value(value))) => format!("{} at {at}", json!(value)),
+            Some((at, result)) => format!("{result} at {at}"),
         };
         format!(
             "client {} sent {} at {}: {end}",
@@ -124,6 +170,8 @@ impl Cluster<'_> {
             client,
             key: COUNTER,
             call,
+            answer: None,
+            is_conflicting: false,
         };
         let event = json!({"event": "request", "client": client, "number": 1, "command": request.command()});
 
@@ -173,6 +221,8 @@ impl Cluster<'_> {
                 client: id,
                 key,
                 call,
+                answer: None,
+                is_conflicting: false,
             });
             requests.len() - 1
         });
@@ -210,14 +260,21 @@ impl Cluster<'_> {
             return Err(self.failure(&[source], expected, &got, &rules::REPLY));
         };
         request.call.returned = Some((self.now, result));
+        request.answer = Some(source);
 
         // A history is linearizable exactly if the history of each key is.
         let mut of_key: Vec<_> = requests
-            .iter()
+            .iter_mut()
             .filter(|request| request.key == key)
             .collect();
         let calls: Vec<_> = of_key.iter().map(|request| request.call).collect();
         if history::search(&calls, SEARCH_STATES) == Verdict::Impossible {
+            let is_new = |request: &&mut Request| request.client == reply.client;
+            let newest = of_key.iter().rposition(is_new).unwrap_or_default();
+            for position in conflicts(&calls, newest) {
+                of_key[position].is_conflicting = true;
+            }
+
             of_key.sort_by_key(|request| request.call.returned.map_or(u64::MAX, |(at, _)| at));
             got += &format!(". The last requests for {key}, in the order of their replies:");
             for request in &of_key[of_key.len().saturating_sub(SHOWN_REQUESTS)..] {
@@ -234,5 +291,69 @@ impl Cluster<'_> {
         let pause = self.random.between(20, 200);
         self.set_timer(reply.client, pause);
         Ok(())
+    }
+}
+
+/// Returns the positions of the calls that conflict, in a history that was linearizable until the
+/// call at `newest` got its reply.
+///
+/// These are that call, and each recent one without whose reply an order would exist. If several
+/// later results each contradict the new one, no single reply is to blame. The last one that
+/// arrived before the call began then stands for all of them.
+fn conflicts(calls: &[Call], newest: usize) -> Vec<usize> {
+    let replied_at = |position: usize| calls[position].returned.map(|(at, _)| at);
+    let mut others = Vec::from_iter((0..calls.len()).filter(|&position| position != newest));
+    others.retain(|&position| replied_at(position).is_some());
+    others.sort_by_key(|&position| replied_at(position));
+
+    let is_to_blame = |position: &usize| {
+        let mut without_reply = calls.to_vec();
+        without_reply[*position].returned = None;
+        history::search(&without_reply, SEARCH_STATES) == Verdict::Linearizable
+    };
+    let recent = others.iter().copied().rev().take(SHOWN_REQUESTS);
+    let mut conflicts = Vec::from_iter(recent.filter(is_to_blame));
+
+    let is_before = |position: &usize| replied_at(*position) < Some(calls[newest].called);
+    let last_before = others.into_iter().rfind(is_before);
+    let last_blamed = conflicts.first().and_then(|&position| replied_at(position));
+    conflicts.extend(last_before.filter(|&position| replied_at(position) > last_blamed));
+
+    conflicts.push(newest);
+    conflicts.sort_unstable();
+    conflicts
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the conflicts of calls that follow each other without overlapping.
+    fn conflicts_of(history: &[(Operation, Response)]) -> Vec<usize> {
+        let call = |(&(operation, response), start): (_, u64)| Call {
+            operation,
+            called: start,
+            returned: Some((start + 5, response)),
+        };
+        let calls = Vec::from_iter(history.iter().zip((0..).step_by(10)).map(call));
+        conflicts(&calls, calls.len() - 1)
+    }
+
+    #[test]
+    fn stale_read_conflicts_with_its_source_and_the_last_write() {
+        let put = |value| (Operation::Set(value), Response::Done);
+        let stale = (Operation::Get, Response::Value(Some(2)));
+
+        assert_eq!(
+            conflicts_of(&[put(1), put(2), put(3), put(4), stale]),
+            [1, 3, 4]
+        );
+    }
+
+    #[test]
+    fn increment_that_ran_twice_conflicts_with_the_one_before() {
+        let increment = |result| (Operation::Increment, Response::Number(result));
+
+        assert_eq!(conflicts_of(&[1, 2, 4].map(increment)), [1, 2]);
     }
 }

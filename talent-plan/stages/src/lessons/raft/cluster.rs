@@ -1,8 +1,10 @@
 //! Runs several processes of the learner's program as a cluster, with simulated time, network and
 //! disks.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::rc::Rc;
 
 use serde_json::{Value, json};
 use simulation::{Network, Queue, Random, Time};
@@ -11,9 +13,9 @@ use super::answer::{self, Answer, Disk, Reply, Role, without_padding};
 use super::clients::Clients;
 use super::rules;
 use super::state_machine::Committed;
-use super::timeline::Timeline;
+use super::timeline::{self, Timeline};
 use super::{Lab, SNAPSHOT_THRESHOLD};
-use crate::{Failure, JsonLines, Rule, StageResult, Stop, Trial, diagram};
+use crate::{Failure, JsonLines, Rule, StageResult, Stop, Trial, viewer};
 
 /// The number of lines of the timeline that a failure shows.
 const SHOWN_LINES: usize = 14;
@@ -26,9 +28,9 @@ const EVENTS_PER_SECOND: u64 = 20_000;
 pub(super) struct Source {
     pub id: u64,
     /// The number of the server's process, from 1.
-    start: u64,
+    pub start: u64,
     /// The number of the answer, from 1.
-    line: u64,
+    pub line: u64,
 }
 
 impl Source {
@@ -37,6 +39,11 @@ impl Source {
             1 => format!("server-{}", self.id),
             start => format!("server-{}-start-{start}", self.id),
         }
+    }
+
+    /// Returns the id of this answer's step in the viewer.
+    pub(super) fn step_id(self) -> String {
+        format!("{}:{}", self.name(), self.line)
     }
 }
 
@@ -47,7 +54,7 @@ pub(super) enum Due {
     /// An event arrives at a server.
     Event(u64, Value),
     /// The write of this answer is on the disk, so the rest of the answer takes effect.
-    Written(Source, Box<Answer>),
+    Written(Source, Rc<Answer>),
     /// A reply arrives at its client.
     Reply(Source, Reply),
     /// The timer of the client with this id ends.
@@ -86,14 +93,18 @@ pub(super) struct Cluster<'a> {
     pub now: u64,
     pub random: Random,
     network: Network,
+    /// The faults of `network`, for the timeline.
+    faults: viewer::Network,
     queue: Queue<Due>,
     /// The server with id 1 comes first.
     servers: Vec<Server>,
-    /// The leader of each term.
-    leaders: BTreeMap<u64, u64>,
+    /// The answer with which the leader of each term took office.
+    leaders: BTreeMap<u64, Source>,
     pub committed: Committed,
     pub clients: Clients,
     pub timeline: Timeline,
+    /// The answers that the failure names, if the run has failed.
+    marked: RefCell<Vec<Source>>,
     /// The number of messages that the servers have sent.
     pub messages: u64,
     /// The second of the latest event.
@@ -119,12 +130,14 @@ impl<'a> Cluster<'a> {
             now: 0,
             random: Random::new(seed),
             network: good_network(),
+            faults: viewer::Network::default(),
             queue: Queue::default(),
             servers: (0..servers).map(|_| Server::default()).collect(),
             leaders: BTreeMap::new(),
             committed: Committed::default(),
             clients: Clients::default(),
             timeline: Timeline::default(),
+            marked: RefCell::default(),
             messages: 0,
             second: 0,
             load: 0,
@@ -186,8 +199,7 @@ impl<'a> Cluster<'a> {
 
     /// Cuts the power of a server. It loses its memory, and the writes that have not finished.
     pub(super) fn crash(&mut self, id: u64) {
-        self.timeline
-            .note(self.now, &format!("server {id}"), "loses power");
+        self.timeline.add_crash(self.now, id);
         let server = self.server_mut(id);
         *server = Server {
             latest: server.latest,
@@ -212,11 +224,13 @@ impl<'a> Cluster<'a> {
             }
         }
 
-        let text = match groups.len() {
-            1 => "connects all servers".to_owned(),
-            _ => format!("splits into the groups {groups:?}"),
-        };
-        self.timeline.note(self.now, "network", &text);
+        if groups.len() == 1 {
+            self.faults.groups.clear();
+            self.record_faults("connects all servers");
+        } else {
+            self.faults.groups = groups.iter().map(|group| group.to_vec()).collect();
+            self.record_faults(&format!("splits into the groups {groups:?}"));
+        }
     }
 
     /// Lets the network lose, delay and repeat messages.
@@ -226,22 +240,25 @@ impl<'a> Cluster<'a> {
         // These rates are per thousand messages.
         self.network.duplicate = 100;
         self.network.old = 20;
-        self.timeline.note(
-            self.now,
-            "network",
-            "begins to lose, delay and repeat messages",
-        );
+
+        self.faults = viewer::Network {
+            groups: Vec::new(),
+            is_unreliable: true,
+        };
+        self.record_faults("begins to lose, delay and repeat messages");
     }
 
     /// Repairs the network, and starts all servers.
     pub(super) fn repair(&mut self) -> StageResult<()> {
         self.network = good_network();
-        self.timeline.note(
-            self.now,
-            "network",
-            "connects all servers, and loses nothing",
-        );
+        self.faults = viewer::Network::default();
+        self.record_faults("connects all servers, and loses nothing");
         self.start_all()
+    }
+
+    fn record_faults(&mut self, text: &str) {
+        self.timeline
+            .add_network(self.now, text, self.faults.clone());
     }
 
     pub(super) fn plan(&mut self, at: u64, due: Due) {
@@ -285,7 +302,7 @@ impl<'a> Cluster<'a> {
                 // The server has replaced this timer, or has crashed.
                 Due::Wake(_) => {}
                 Due::Event(id, event) => self.deliver(id, event)?,
-                Due::Written(source, answer) => self.take_effect(source, *answer)?,
+                Due::Written(source, answer) => self.take_effect(source, &answer)?,
                 Due::Reply(source, reply) => self.receive_reply(source, &reply)?,
                 Due::Client(client) => self.send_request(client),
             }
@@ -306,16 +323,16 @@ impl<'a> Cluster<'a> {
         event["now"] = now.into();
         server.latest.line += 1;
         let source = server.latest;
-        let answer: Answer = process
+        let answer: Rc<Answer> = process
             .ask(&event)
+            .map(Rc::new)
             .map_err(|stop| self.with_timeline(&[source], stop))?;
 
-        let server = self.server(id);
-        let is_new_state =
-            source.line == 1 || (server.role, server.term) != (answer.role, answer.term);
-        self.timeline.event(source, &event, &answer, is_new_state);
+        let is_wake = event["event"] == "wake";
+        self.timeline
+            .add_exchange(source, event, Rc::clone(&answer));
         self.check_state(source, from, &answer)?;
-        self.check_activity(source, &event, &answer)?;
+        self.check_activity(source, is_wake, &answer)?;
 
         let wake = answer.wake.max(now);
         if self.server_mut(id).wake.replace(wake) != Some(wake) {
@@ -330,7 +347,7 @@ impl<'a> Cluster<'a> {
         };
         let written_at = self.server(id).written_at.max(now + duration);
         self.server_mut(id).written_at = written_at;
-        self.plan(written_at, Due::Written(source, Box::new(answer)));
+        self.plan(written_at, Due::Written(source, answer));
         Ok(())
     }
 
@@ -378,11 +395,11 @@ impl<'a> Cluster<'a> {
             return Err(self.failure(&[source], &expected, &got, &rules::MAJORITY));
         }
 
-        let first = *self.leaders.entry(term).or_insert(id);
-        if first != id {
-            let got = format!("first server {first}, then server {id}");
+        let first = *self.leaders.entry(term).or_insert(source);
+        if first.id != id {
+            let got = format!("first server {}, then server {id}", first.id);
             return Err(self.failure(
-                &[source],
+                &[first, source],
                 &format!("one leader in term {term}"),
                 &got,
                 &rules::ONE_LEADER,
@@ -395,7 +412,7 @@ impl<'a> Cluster<'a> {
     fn check_activity(
         &mut self,
         source: Source,
-        event: &Value,
+        is_wake: bool,
         answer: &Answer,
     ) -> StageResult<()> {
         let peers = self.others(&[source.id]);
@@ -409,7 +426,7 @@ impl<'a> Cluster<'a> {
             ));
         }
 
-        if event["event"] == "wake" && answer.wake <= self.now {
+        if is_wake && answer.wake <= self.now {
             let got = format!("`wake` is {}", answer.wake);
             return Err(self.failure(
                 &[source],
@@ -439,9 +456,10 @@ impl<'a> Cluster<'a> {
     }
 
     /// Carries out an answer whose write has finished, unless its process has crashed.
-    fn take_effect(&mut self, source: Source, answer: Answer) -> StageResult<()> {
+    fn take_effect(&mut self, source: Source, answer: &Answer) -> StageResult<()> {
         let server = self.server_mut(source.id);
         if server.process.is_none() || server.latest.start != source.start {
+            self.timeline.lose(source);
             return Ok(());
         }
 
@@ -461,9 +479,9 @@ impl<'a> Cluster<'a> {
         }
 
         if self.lab < Lab::Store {
-            return self.update_state_machine(source, &answer);
+            return self.update_state_machine(source, answer);
         }
-        for reply in answer.reply {
+        for reply in &answer.reply {
             self.transmit(|| Due::Reply(source, reply.clone()));
         }
         Ok(())
@@ -504,31 +522,47 @@ impl<'a> Cluster<'a> {
         self.failure(&sources, expected, got, rule)
     }
 
-    /// Adds the end of the timeline to a failure, and writes the whole timeline to a file.
-    /// Draws a diagram in which the answers `sources` are marked.
+    /// Returns the run so far for the viewer.
+    pub(super) fn view(&self) -> viewer::Run {
+        let title = format!(
+            "Raft with {} servers, seed {}",
+            self.servers.len(),
+            self.seed
+        );
+        let mut marked = self.marked.borrow().clone();
+        marked.extend(self.clients.conflicting_replies());
+
+        viewer::Run {
+            requests: self.clients.bars(),
+            disputed_index: self.committed.disputed_index,
+            ..self.timeline.run(title, &marked)
+        }
+    }
+
+    /// Adds the end of the timeline to a failure. Writes the whole timeline to a file, and the
+    /// viewer, in which the answers `sources` are marked.
     fn with_timeline(&self, sources: &[Source], stop: Stop) -> Stop {
         let Stop::Failed(mut failure) = stop else {
             return stop;
         };
+        self.marked.replace(sources.to_vec());
+        let run = self.view();
 
-        let all: String = self.timeline.all().map(|line| line + "\n").collect();
-        if let Err(error) = fs::write(self.trial.directory.join("timeline.txt"), all) {
+        let lines = run.steps.iter().map(|step| timeline::line(step) + "\n");
+        let path = self.trial.directory.join("timeline.txt");
+        if let Err(error) = fs::write(path, String::from_iter(lines)) {
             return error.into();
         }
 
-        let mut lines = self.timeline.important();
-        lines.drain(..lines.len().saturating_sub(SHOWN_LINES));
-        lines.insert(
-            0,
-            format!(
-                "The last changes with seed {}; times are in ms. timeline.txt has all events.",
-                self.seed
-            ),
-        );
-        failure.timeline = lines;
+        failure.timeline = vec![format!(
+            "The faults, the leaders and the last changes with seed {}; times are in ms. timeline.txt has all events.",
+            self.seed
+        )];
+        failure
+            .timeline
+            .extend(timeline::summary(&run.steps, SHOWN_LINES));
 
-        let steps = self.timeline.steps(sources);
-        diagram::write(&self.trial.directory, &steps, &mut failure);
+        run.attach_to(&mut failure, &self.trial.directory);
         Stop::Failed(failure)
     }
 }

@@ -8,6 +8,7 @@ mod answer;
 mod clients;
 mod cluster;
 mod model;
+mod observed;
 mod one_server;
 mod random_events;
 mod random_requests;
@@ -17,7 +18,8 @@ mod script;
 mod state_machine;
 mod timeline;
 
-use crate::{Lesson, Stage, StageResult, Trial};
+use super::Story;
+use crate::{Lesson, Stage, Trial};
 
 /// The field `limit` of lab 3B in bytes.
 const SNAPSHOT_THRESHOLD: usize = 1000;
@@ -36,11 +38,7 @@ enum Lab {
 }
 
 /// Does the work of [`super::story`] for a Raft lab.
-pub(super) fn story(
-    lesson: &Lesson,
-    trial: &Trial,
-    seed: u64,
-) -> Option<(Vec<String>, StageResult<()>)> {
+pub(super) fn story(lesson: &Lesson, trial: &Trial, seed: u64) -> Option<Story> {
     let scenario = match lesson.name {
         "2a" => scenarios::NEW_LEADER,
         "2b" => scenarios::LOST_LEADER,
@@ -51,7 +49,11 @@ pub(super) fn story(
         _ => return None,
     };
     let (cluster, outcome) = scenario.run(trial, seed);
-    Some((cluster.timeline.important(), outcome))
+    let run = cluster.view();
+
+    let steps = run.steps.iter().filter(|step| timeline::has_effect(step));
+    let lines = steps.map(timeline::line).collect();
+    Some(Story::new(lines, run, outcome))
 }
 
 pub(super) const LESSONS: &[Lesson] = &[

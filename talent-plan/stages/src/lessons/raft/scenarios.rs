@@ -220,14 +220,14 @@ pub(super) const ONE_LEADER: Scenario = Scenario::new(Lab::Election, &[3, 3, 4],
 pub(super) fn repeatable(trial: &Trial) -> StageResult {
     let (first, outcome) = ONE_LEADER.run(trial, 1);
     outcome?;
-    let lines: Vec<_> = first.timeline.all().collect();
+    let lines = first.timeline.lines();
     drop(first);
 
     let (second, outcome) = ONE_LEADER.run(trial, 1);
     outcome?;
     let Some((before, after)) = lines
         .iter()
-        .zip(second.timeline.all())
+        .zip(second.timeline.lines())
         .find(|(before, after)| *before != after)
     else {
         return Ok(None);

@@ -1,9 +1,14 @@
 //! Gives prepared events to one server. The script plays all other servers.
 
+use std::rc::Rc;
+
 use serde_json::{Value, json};
 
 use super::answer::{self, Answer, Disk, Outgoing, Role, without_padding};
+use super::cluster::Source;
 use super::rules;
+use super::timeline::Timeline;
+use crate::viewer::Step;
 use crate::{Failure, JsonLines, Rule, StageResult, Stop, Trial};
 
 /// The number of events, each with its answer, that a failure shows.
@@ -29,10 +34,11 @@ pub(super) struct Script<'a> {
     pub now: u64,
     pub disk: Disk,
     /// The latest answer.
-    pub answer: Answer,
+    pub answer: Rc<Answer>,
+    latest: Source,
     /// The messages since the script began to wait, or since the latest other event.
     pub sent: Vec<Outgoing>,
-    timeline: Vec<String>,
+    timeline: Timeline,
 }
 
 impl<'a> Script<'a> {
@@ -49,9 +55,13 @@ impl<'a> Script<'a> {
             start,
             now: 1000,
             disk: Disk::new(),
-            answer: Answer::default(),
+            answer: Rc::default(),
+            latest: Source {
+                id: 1,
+                ..Source::default()
+            },
             sent: Vec::new(),
-            timeline: Vec::new(),
+            timeline: Timeline::default(),
         };
         script.send_start()?;
         Ok(script)
@@ -59,12 +69,10 @@ impl<'a> Script<'a> {
 
     /// Replaces the process by a new one, which gets only the disk.
     pub(super) fn restart(&mut self) -> StageResult<()> {
-        if let Some(last) = self.timeline.last_mut() {
-            *last += "\nThe server crashes, and a new process starts.";
-        }
+        self.timeline.add_crash(self.now, self.latest.id);
         self.process = JsonLines::start(
             self.trial,
-            &format!("server-1-after-event-{}", self.timeline.len()),
+            &format!("server-1-after-event-{}", self.latest.line),
         )?;
         self.send_start()
     }
@@ -84,15 +92,13 @@ impl<'a> Script<'a> {
         if event["event"] != "wake" {
             self.sent.clear();
         }
-        self.answer = self.process.ask(&event)?;
+        self.answer = Rc::new(self.process.ask(&event)?);
         answer::write(&mut self.disk, &self.answer.write);
         self.sent.extend(self.answer.send.iter().cloned());
 
-        let answer = serde_json::to_string(&self.answer).unwrap_or_default();
-        let event = without_padding(&event.to_string());
-        let answer = without_padding(&answer);
+        self.latest.line += 1;
         self.timeline
-            .push(format!("> {event:.400}\n< {answer:.400}"));
+            .add_exchange(self.latest, event, Rc::clone(&self.answer));
 
         let expected = format!("`wake` later than {}", self.now);
         let got = format!("`wake` is {}", self.answer.wake);
@@ -173,19 +179,25 @@ impl<'a> Script<'a> {
             return Ok(());
         }
 
-        let shown = &self.timeline[self.timeline.len().saturating_sub(SHOWN_EVENTS)..];
-        Err(Stop::from(Failure {
-            timeline: shown
-                .iter()
-                .flat_map(|pair| pair.lines())
-                .map(str::to_owned)
-                .collect(),
+        let title = "Raft: one server, whose peers the stage plays".to_owned();
+        let run = self.timeline.run(title, &[self.latest]);
+
+        let lines = |step: &Step| match &step.exchange {
+            Some([event, answer]) => vec![format!("> {event:.400}"), format!("< {answer:.400}")],
+            None => vec!["The server crashes, and a new process starts.".to_owned()],
+        };
+        let shown = &run.steps[run.steps.len().saturating_sub(SHOWN_EVENTS)..];
+        let mut failure = Failure {
+            timeline: shown.iter().flat_map(lines).collect(),
             commands: vec![self.process.replay()],
             expected: without_padding(expected),
             got: format!("{:.400}", without_padding(got)),
             why: rule.why.to_owned(),
             hint: rule.hint,
-        }))
+        };
+
+        run.attach_to(&mut failure, &self.trial.directory);
+        Err(Stop::from(failure))
     }
 
     pub(super) fn expect_state(&self, role: Role, term: u64, rule: &Rule) -> StageResult<()> {

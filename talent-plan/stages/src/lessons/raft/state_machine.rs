@@ -18,6 +18,8 @@ pub(super) struct Committed {
     proposed: Vec<Value>,
     /// The command of each entry from index 1 on, with the answer that applied it first.
     entries: Vec<(Value, Source)>,
+    /// The index at which two servers have applied different commands.
+    pub disputed_index: Option<u64>,
 }
 
 impl Committed {
@@ -138,7 +140,9 @@ impl Cluster<'_> {
                 "{first}, which server {} has applied as entry {index}",
                 by.id
             );
-            return Err(self.failure(&[*by, source], &expected, &got, &rules::SAME_COMMAND));
+            let sources = [*by, source];
+            self.committed.disputed_index = Some(next);
+            return Err(self.failure(&sources, &expected, &got, &rules::SAME_COMMAND));
         }
 
         let is_new =

@@ -1,123 +1,157 @@
-//! The events of a simulated run, in words.
+//! The events of a simulated run. They are put into words only if the run fails or is a story.
+
+use std::rc::Rc;
 
 use serde_json::Value;
 
-use super::answer::{Answer, without_padding};
+use super::answer::{Answer, Role, without_padding};
 use super::cluster::Source;
-use crate::diagram::Step;
+use super::observed::Observed;
+use crate::viewer::{Network, Run, Step};
+
+/// The viewer cuts off the JSON of an event or an answer after this many characters.
+const JSON_LENGTH: usize = 700;
 
 /// All events, each with the answer that a server gave to it.
 #[derive(Default)]
 pub(super) struct Timeline {
-    events: Vec<(Step, Option<Source>)>,
+    records: Vec<Record>,
+    /// The answers that had no effect, because the server lost power before their write finished.
+    lost: Vec<Source>,
+}
+
+enum Record {
+    Exchange {
+        source: Source,
+        event: Value,
+        answer: Rc<Answer>,
+    },
+    Crash {
+        ms: u64,
+        id: u64,
+    },
+    Network {
+        ms: u64,
+        text: String,
+        network: Network,
+    },
 }
 
 impl Timeline {
-    /// Adds something that the simulator did.
-    pub(super) fn note(&mut self, now: u64, actor: &str, text: &str) {
-        let step = Step {
-            ms: now,
-            event: format!("{actor:9} {}", without_padding(text)),
-            ..Step::default()
-        };
-        self.events.push((step, None));
+    /// Adds an event of a server with its answer.
+    pub(super) fn add_exchange(&mut self, source: Source, event: Value, answer: Rc<Answer>) {
+        self.records.push(Record::Exchange {
+            source,
+            event,
+            answer,
+        });
     }
 
-    /// Adds an event of a server with its answer. `is_new_state` says that the role or the term
-    /// has changed.
-    pub(super) fn event(
-        &mut self,
-        source: Source,
-        event: &Value,
-        answer: &Answer,
-        is_new_state: bool,
-    ) {
-        let mut effects = Vec::new();
-        if is_new_state {
-            effects.push(format!("{} in term {}", answer.role, answer.term));
-        }
+    /// Adds the power cut of server `id`.
+    pub(super) fn add_crash(&mut self, ms: u64, id: u64) {
+        self.records.push(Record::Crash { ms, id });
+    }
 
-        for sent in &answer.send {
-            let message = &sent.message;
-            match message["type"].as_str() {
-                Some("RequestVoteReply") if message["voteGranted"] == true => {
-                    effects.push("votes for it".into());
+    /// Adds a change of the network, which `text` describes.
+    pub(super) fn add_network(&mut self, ms: u64, text: &str, network: Network) {
+        let text = text.to_owned();
+        self.records.push(Record::Network { ms, text, network });
+    }
+
+    /// Records that a power cut has prevented an answer from taking effect.
+    pub(super) fn lose(&mut self, source: Source) {
+        self.lost.push(source);
+    }
+
+    /// Returns the run for the viewer, and marks the steps with the answers `marked`.
+    pub(super) fn run(&self, title: String, marked: &[Source]) -> Run {
+        let mut observed = Observed::default();
+        let step = |record: &Record| match record {
+            Record::Exchange {
+                source,
+                event,
+                answer,
+            } => Step {
+                is_marked: marked.contains(source),
+                ..self.exchange_step(&mut observed, *source, event, answer)
+            },
+            Record::Crash { ms, id } => {
+                observed.crash(*id);
+                Step {
+                    server: observed.state(*id),
+                    ..fault_step(*ms, &format!("server {id}"), "loses power")
                 }
-                Some("RequestVoteReply") => effects.push("refuses".into()),
-                Some("AppendEntriesReply") if message["success"] == false => {
-                    effects.push("refuses".into());
-                }
-                _ => {}
             }
-        }
-
-        for (verb, is_null) in [("writes", false), ("removes", true)] {
-            let changes = answer
-                .write
-                .iter()
-                .filter(|(_, value)| value.is_null() == is_null);
-            let keys = list(changes.map(|(key, _)| key.clone()));
-            if !keys.is_empty() {
-                effects.push(format!("{verb} {keys}"));
-            }
-        }
-
-        if let Some(install) = &answer.install {
-            effects.push(format!("installs snapshot {}", install.index));
-        }
-        if !answer.apply.is_empty() {
-            let entries = answer
-                .apply
-                .iter()
-                .map(|entry| format!("{}={}", entry.index, entry.command));
-            effects.push(format!("applies {}", list(entries)));
-        }
-        if !answer.reply.is_empty() {
-            let replies = answer
-                .reply
-                .iter()
-                .map(|reply| format!("{} to client {}", reply.result, reply.client));
-            effects.push(format!("replies {}", list(replies)));
-        }
-
-        let sender = event["from"].as_u64().map(|id| format!("server {id}"));
-        let client = event["client"].as_u64().map(|_| "clients".to_owned());
-        let step = Step {
-            ms: event["now"].as_u64().unwrap_or_default(),
-            from: sender.or(client),
-            node: Some(format!("server {}", source.id)),
-            event: without_padding(&describe(event)),
-            effects: without_padding(&effects.join("; ")),
-            is_routine: effects.is_empty() && event["event"] != "propose",
-            is_marked: false,
+            Record::Network { ms, text, network } => Step {
+                network: Some(network.clone()),
+                ..fault_step(*ms, "network", text)
+            },
         };
-        self.events.push((step, Some(source)));
+
+        Run {
+            title,
+            steps: self.records.iter().map(step).collect(),
+            ..Run::default()
+        }
     }
 
     /// Returns one line for each event.
-    pub(super) fn all(&self) -> impl Iterator<Item = String> {
-        self.events.iter().map(|(step, _)| line(step))
+    pub(super) fn lines(&self) -> Vec<String> {
+        let run = self.run(String::new(), &[]);
+        run.steps.iter().map(line).collect()
     }
 
-    /// Returns the lines of the events that changed something.
-    pub(super) fn important(&self) -> Vec<String> {
-        let important = self.events.iter().filter(|(step, _)| !step.is_routine);
-        important.map(|(step, _)| line(step)).collect()
-    }
+    fn exchange_step(
+        &self,
+        observed: &mut Observed,
+        source: Source,
+        event: &Value,
+        answer: &Answer,
+    ) -> Step {
+        let id = source.id;
+        let is_new_role = observed.enter_role(id, answer);
 
-    /// Returns all events for a diagram, and marks those with the answers `marked`.
-    pub(super) fn steps(&self, marked: &[Source]) -> Vec<Step> {
-        let mark = |(step, source): &(Step, Option<Source>)| Step {
-            is_marked: source.is_some_and(|source| marked.contains(&source)),
-            // The reader wants to count the votes, also those that decide nothing.
-            is_routine: step.is_routine && !step.event.starts_with("RequestVoteReply"),
-            ..step.clone()
-        };
-        self.events.iter().map(mark).collect()
+        let mut effects = Vec::new();
+        if is_new_role {
+            effects.push(format!("{} in term {}", answer.role, answer.term));
+        }
+
+        let log_before = observed.state(id).map(|server| server.log);
+        if self.lost.contains(&source) {
+            effects.push("the answer is lost in the power cut".into());
+        } else {
+            effects.extend(decisions(answer));
+            effects.extend(observed.learn(id, event, answer));
+            effects.extend(outputs(answer));
+        }
+
+        let server = observed.state(id);
+        let has_new_log = server.as_ref().map(|server| &server.log) != log_before.as_ref();
+        let is_vote = event["message"]["type"] == "RequestVoteReply";
+        let is_of_interest = has_new_log || is_vote || event["event"] == "propose";
+
+        let sender = event["from"].as_u64().map(|id| format!("server {id}"));
+        let client = event["client"].as_u64().map(|_| "clients".to_owned());
+        let answer_json = serde_json::to_string(answer).unwrap_or_default();
+        let json = [event.to_string(), answer_json];
+        Step {
+            id: (!answer.reply.is_empty()).then(|| source.step_id()),
+            ms: event["now"].as_u64().unwrap_or_default(),
+            from: sender.or(client),
+            node: Some(format!("server {id}")),
+            event: format!("{:.JSON_LENGTH$}", without_padding(&describe(event))),
+            effects: format!("{:.JSON_LENGTH$}", without_padding(&effects.join("; "))),
+            is_routine: effects.is_empty() && !is_of_interest,
+            is_landmark: is_new_role && answer.role == Role::Leader,
+            exchange: Some(json.map(|json| format!("{:.JSON_LENGTH$}", without_padding(&json)))),
+            server,
+            ..Step::default()
+        }
     }
 }
 
-fn line(step: &Step) -> String {
+/// Returns the line of the file `timeline.txt` for a step.
+pub(super) fn line(step: &Step) -> String {
     let Step {
         ms, event, effects, ..
     } = step;
@@ -128,12 +162,79 @@ fn line(step: &Step) -> String {
     }
 }
 
+/// Returns the lines of the last `count` steps that had an effect, and of the earlier faults and
+/// changes of leader, which often explain them.
+pub(super) fn summary(steps: &[Step], count: usize) -> Vec<String> {
+    /// A cluster that never settles has more changes of leader than a terminal has lines.
+    const MAX_LANDMARKS: usize = 30;
+
+    let mut newest_first = steps.iter().rev().filter(|step| has_effect(step));
+    let mut shown = Vec::from_iter(newest_first.by_ref().take(count));
+    let earlier = newest_first.filter(|step| step.is_landmark);
+    shown.extend(earlier.take(MAX_LANDMARKS));
+
+    shown.into_iter().rev().map(line).collect()
+}
+
+/// Returns true if a step belongs in the text of a story or a failure.
+pub(super) fn has_effect(step: &Step) -> bool {
+    step.is_landmark || !step.effects.is_empty() || step.event.starts_with("propose")
+}
+
+fn fault_step(ms: u64, actor: &str, text: &str) -> Step {
+    Step {
+        ms,
+        event: format!("{actor:9} {text}"),
+        is_landmark: true,
+        ..Step::default()
+    }
+}
+
+/// Returns the votes and the rejections of an answer, in words.
+fn decisions(answer: &Answer) -> impl Iterator<Item = String> {
+    answer.send.iter().filter_map(|sent| {
+        let message = &sent.message;
+        match message["type"].as_str()? {
+            "RequestVoteReply" if message["voteGranted"] == true => Some("votes for it".into()),
+            "RequestVoteReply" => Some("refuses".into()),
+            "AppendEntriesReply" if message["success"] == false => Some("refuses".into()),
+            _ => None,
+        }
+    })
+}
+
+/// Returns what an answer writes, installs, applies and replies, in words.
+fn outputs(answer: &Answer) -> Vec<String> {
+    let keys = |is_null: bool| {
+        let changes = answer.write.iter();
+        let keys = changes.filter(|(_, value)| value.is_null() == is_null);
+        list(keys.map(|(key, _)| key.clone()))
+    };
+    let installed = answer.install.iter().map(|it| it.index.to_string());
+    let applied = answer.apply.iter();
+    let applied = applied.map(|entry| format!("{}={}", entry.index, entry.command));
+    let replies = answer.reply.iter();
+    let replies = replies.map(|reply| format!("{} to client {}", reply.result, reply.client));
+
+    let outputs = [
+        ("writes", keys(false)),
+        ("removes", keys(true)),
+        ("installs snapshot", list(installed)),
+        ("applies", list(applied)),
+        ("replies", list(replies)),
+    ];
+    let present = outputs.into_iter().filter(|(_, items)| !items.is_empty());
+    present
+        .map(|(verb, items)| format!("{verb} {items}"))
+        .collect()
+}
+
 /// Joins the items, and shortens a long list.
 fn list(items: impl Iterator<Item = String>) -> String {
     let items: Vec<_> = items.collect();
     match items.len() {
-        0..=3 => items.join(", "),
-        length => format!("{} and {} more", items[..2].join(", "), length - 2),
+        0..=6 => items.join(", "),
+        length => format!("{} and {} more", items[..4].join(", "), length - 4),
     }
 }
 
@@ -151,21 +252,64 @@ fn describe(event: &Value) -> String {
 }
 
 fn describe_message(from: &Value, message: &Value) -> String {
-    let mut text = format!(
-        "{} from {from}:",
-        message["type"].as_str().unwrap_or("message")
-    );
+    let kind = message["type"].as_str().unwrap_or("message");
+    let mut text = format!("{kind} from {from}:");
 
     for (name, value) in message.as_object().into_iter().flatten() {
         // A program with one type for all messages prints these fields in every message.
-        let is_unused = (name == "voteGranted" && message["type"] != "RequestVoteReply")
-            || (name == "success" && message["type"] != "AppendEntriesReply");
+        let owner = match name.as_str() {
+            "voteGranted" => "RequestVoteReply",
+            "success" => "AppendEntriesReply",
+            "entries" => "AppendEntries",
+            _ => kind,
+        };
         match value {
-            _ if is_unused => {}
-            Value::Array(items) => text += &format!(" {name}=[{}]", items.len()),
+            _ if owner != kind => {}
+            Value::Array(entries) if name == "entries" => {
+                let previous = message["prevLogIndex"].as_u64().unwrap_or_default();
+                text += &match entries.len() as u64 {
+                    0 => " no entries".to_owned(),
+                    count => {
+                        let [first, last] = [1, count].map(|n| previous.saturating_add(n));
+                        format!(" entries={first}..={last}")
+                    }
+                };
+            }
             Value::Number(_) | Value::Bool(_) => text += &format!(" {name}={value}"),
             _ => {}
         }
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::super::script::append;
+    use super::*;
+
+    #[test]
+    fn message_names_the_indexes_of_its_entries() {
+        let text = |entries| describe_message(&json!(2), &append(3, (8, 1), entries, 0));
+
+        assert!(text(&[(3, "a"), (3, "b")]).contains(" entries=9..=10 "));
+        assert!(text(&[]).contains(" no entries "));
+    }
+
+    #[test]
+    fn summary_keeps_a_fault_long_before_the_end() {
+        let reply = Step {
+            node: Some("server 1".into()),
+            effects: "replies".into(),
+            ..Step::default()
+        };
+        let mut steps = vec![reply; 100];
+        steps[3] = fault_step(0, "network", "splits");
+
+        let lines = summary(&steps, 5);
+
+        assert_eq!(lines.len(), 6);
+        assert!(lines[0].contains("splits"));
+    }
 }

@@ -10,6 +10,7 @@ const LIVE_BYTES: usize = KEYS * VALUE_BYTES;
 const MEMORY_LIMIT: usize = LIVE_BYTES / 4;
 const WRITE_AMPLIFICATION_LIMIT: usize = 5;
 const SPACE_AMPLIFICATION_LIMIT: usize = 3;
+const EMPTY_STORE_LIMIT: usize = 5_000_000;
 
 /// Writes all keys `ROUNDS` times, and reads them before and after reopening the store.
 fn check() {
@@ -30,6 +31,23 @@ fn check() {
     let mut store = Store::open(directory).unwrap();
     check_memory("Store::open");
     read_all(&mut store, ROUNDS);
+
+    // With a single round, the stage does not ask for compaction yet.
+    if ROUNDS > 1 {
+        remove_all(&mut store);
+        drop(store);
+
+        let subject = "after all keys were removed, the size of the directory";
+        expect_at_most(subject, disk_usage(directory), EMPTY_STORE_LIMIT);
+    }
+}
+
+fn remove_all(engine: &mut impl Engine) {
+    for first in (0..KEYS).step_by(KEYS_PER_BATCH) {
+        let removals = (first..first + KEYS_PER_BATCH).map(|index| (index.to_string(), None));
+        engine.write(removals.collect()).unwrap();
+    }
+    check_memory("removing all keys");
 }
 
 fn value(index: usize, round: usize) -> String {

@@ -1,0 +1,34 @@
+// Plants bugs in the course's Raft, to get the viewer of a failing run.
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { mkdtempSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+import { place } from "./support.mjs";
+
+export const MISSING_RESTRICTION = { lab: "2c", stage: "bad-network", file: "replication.py", old: "theirs >= ours and ", wrong: "" };
+
+export const LOCAL_READS = {
+  lab: "3a",
+  stage: "old-leader",
+  file: "store.py",
+  old: "# Reads go through",
+  wrong: `if event["command"][0] == "get" and self.role == "leader":
+            return self.answer["reply"].append({**event, "result": self.execute(*event["command"])})
+        #`,
+};
+
+/** Runs a stage on our Python solution with a bug, and returns the URL of its viewer. `lesson` is the program's path. */
+export function failingRun(lesson, { lab, stage, file, old, wrong }) {
+  const repository = mkdtempSync(join(place, "raft-"));
+  const project = join(repository, "raft");
+  const run = (cwd, ...words) => spawnSync(lesson, words, { cwd, encoding: "utf8" });
+  assert.equal(run(repository, "new", ".", "--python", "--from", "3b").status, 0);
+
+  const source = readFileSync(join(project, file), "utf8");
+  writeFileSync(join(project, file), source.replace(old, wrong));
+
+  const { stdout } = run(project, "--lesson", lab, "--stage", stage);
+  const [, path] = /in your browser: (.*)/.exec(stdout) ?? assert.fail(stdout);
+  return pathToFileURL(path).href;
+}
