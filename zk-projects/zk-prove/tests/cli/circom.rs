@@ -337,6 +337,23 @@ fn mixer_circuit_passes_the_stages_of_its_lesson() {
 }
 
 #[test]
+#[ignore = "needs circom"]
+fn circuit_of_the_readme_is_proved() {
+    let (section, _) = crate::shell::split_page("README.md", "## Prove a circuit");
+    let (_, rest) = section.split_once("```circom\n").unwrap();
+    let (circuit, _) = rest.split_once("```").unwrap();
+
+    let shell = crate::shell::Shell::new();
+    fs::write(shell.path().join("cube.circom"), circuit).unwrap();
+
+    let compiler = npm_programs().join("circom2");
+    shell.follow(
+        &section.replace("npx circom2", compiler.to_str().unwrap()),
+        "",
+    );
+}
+
+#[test]
 #[ignore = "needs anvil and circom"]
 fn walkthrough_of_the_circom_mixer_works() {
     let more = r#"
