@@ -200,6 +200,7 @@ impl CommonSettings {
             format!("--max-memory-policy={}", clients.max_memory_policy.name()),
             format!("--max-script-size={}", clients.max_script_size),
             format!("--max-script-time-ms={}", clients.max_script_time_ms),
+            format!("--emulate-cluster={}", is_set(clients.emulate_cluster)),
             format!(
                 "--password-file={}",
                 is_set(clients.password_file.is_some())

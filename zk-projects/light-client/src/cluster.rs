@@ -81,8 +81,7 @@ impl Cluster {
     /// Asks all nodes at the same time for their signatures of a claim. Returns the answers in the
     /// order of the nodes' numbers.
     pub fn signatures(&self, claim: &Claim) -> Result<Vec<Answer>> {
-        let mut nodes = self.ask(&self.node, &[b"CLUSTER", b"NODES"], parse_nodes)?;
-        nodes.sort();
+        let nodes = self.nodes()?;
 
         let deadline = Instant::now() + TIMEOUT;
         let receivers =
@@ -100,6 +99,29 @@ impl Cluster {
             }
         });
         Ok(answers.collect())
+    }
+
+    /// Returns all nodes in the order of their numbers.
+    fn nodes(&self) -> Result<Vec<Node>> {
+        let (name, leader) = self.ask(&self.node, &[b"SENTINEL", b"MASTERS"], |reply| {
+            let leader = items(reply)?.first()?;
+            Some((field(leader, "name")?.to_owned(), Node::parse(leader)?))
+        })?;
+
+        let request: [&[u8]; 3] = [b"SENTINEL", b"REPLICAS", name.as_bytes()];
+        let mut nodes: Vec<_> = self.ask(&self.node, &request, |reply| {
+            items(reply)?
+                .iter()
+                .take(MAX_NODES)
+                .map(Node::parse)
+                .collect()
+        })?;
+
+        // After an election between the two requests, the old leader is listed twice.
+        nodes.push(leader);
+        nodes.sort_by_key(|node| node.number);
+        nodes.dedup_by_key(|node| node.number);
+        Ok(nodes)
     }
 
     /// Asks a node for its signature on a new thread, and returns the channel for the answer.
@@ -174,8 +196,8 @@ impl Cluster {
     }
 }
 
-/// A line of the reply to CLUSTER NODES.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+/// A node as SENTINEL describes it.
+#[derive(Clone)]
 struct Node {
     number: u64,
     addr: String,
@@ -183,34 +205,48 @@ struct Node {
 }
 
 impl Node {
-    /// Parses a line, which begins with `number host:port@port`.
-    fn parse(line: &str) -> Option<Self> {
-        let (start, _) = line.split_once('@')?;
-        let (number, addr) = start.split_once(' ')?;
-        if !addr.bytes().all(|byte| byte.is_ascii_graphic()) {
+    fn parse(description: &Reply) -> Option<Self> {
+        let host = field(description, "ip")?;
+        let port: u16 = field(description, "port")?.parse().ok()?;
+        if !host.bytes().all(|byte| byte.is_ascii_graphic()) {
             return None;
         }
 
+        let is_ipv6 = host.contains(':');
         Some(Self {
-            number: number.parse().ok()?,
-            addr: addr.to_owned(),
-            is_down: line.contains("disconnected"),
+            number: field(description, "runid")?.parse().ok()?,
+            addr: if is_ipv6 {
+                format!("[{host}]:{port}")
+            } else {
+                format!("{host}:{port}")
+            },
+            is_down: field(description, "flags")?.contains("s_down"),
         })
     }
 }
 
-fn parse_nodes(reply: &Reply) -> Option<Vec<Node>> {
-    let Reply::Bulk(text) = reply else {
-        return None;
-    };
-    let lines = str::from_utf8(text).ok()?.lines();
-    lines.take(MAX_NODES).map(Node::parse).collect()
+fn items(reply: &Reply) -> Option<&[Reply]> {
+    match reply {
+        Reply::Array(items) => Some(items),
+        _ => None,
+    }
+}
+
+/// Returns the text that follows `name` in a list of names and values.
+fn field<'a>(description: &'a Reply, name: &str) -> Option<&'a str> {
+    let mut pairs = items(description)?.as_chunks().0.iter();
+    pairs.find_map(|pair| match pair {
+        [Reply::Bulk(key), Reply::Bulk(value)] if key == name => str::from_utf8(value).ok(),
+        _ => None,
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use std::io::Write;
     use std::net::TcpListener;
+
+    use resp::Protocol;
 
     use super::*;
 
@@ -221,15 +257,19 @@ mod tests {
             node: node.local_addr().unwrap().to_string(),
             password: Secret::new(b"password"),
         };
-        let line = format!(
-            "2 {}@0 slave,fail 1 0 0 1 disconnected\n",
-            impostor.local_addr().unwrap()
-        );
-        // The thread's result keeps the connection open.
+        let port = impostor.local_addr().unwrap().port();
+        let fields = format!("name shop ip 127.0.0.1 port {port} runid 2 flags s_down,slave");
+        let fields = fields.split(' ').map(|word| Reply::bulk(word.to_owned()));
+        let mut replies = b"+OK\r\n".to_vec();
+        Reply::Array(vec![Reply::Array(fields.collect())]).encode(Protocol::Resp2, &mut replies);
+
+        // The thread's result keeps the connections open.
         let serving = thread::spawn(move || {
-            let (mut stream, _) = node.accept().unwrap();
-            write!(stream, "+OK\r\n${}\r\n{line}\r\n", line.len()).unwrap();
-            stream
+            ["MASTERS", "REPLICAS"].map(|_| {
+                let (mut stream, _) = node.accept().unwrap();
+                stream.write_all(&replies).unwrap();
+                stream
+            })
         });
         let claim = Claim {
             epoch: 1,

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use resp::Reply;
 use storage::file::{FileSystem, RealFs};
@@ -19,8 +19,13 @@ const OLD_DIR_NAME: &str = "bgsave.being-removed";
 /// The state of the last BGSAVE.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Status {
-    pub(crate) is_running: bool,
+    /// The start of the backup that is running, if there is one.
+    pub(crate) running_since: Option<Instant>,
     pub(crate) has_failed: bool,
+    /// Duration of the last backup that has ended.
+    pub(crate) took: Option<Duration>,
+    /// Number of backups since the start of the server.
+    pub(crate) count: u64,
     /// Time at which the last successful backup ended, in seconds since 1970; 0 if there was none.
     pub(crate) saved_at_s: u64,
 }
@@ -63,9 +68,10 @@ impl Backups {
         let Some(engine) = self.engine.clone() else {
             return Reply::error("ERR BGSAVE needs the engine kvs or fjall: use `kvs-admin copy`");
         };
-        let was_running = std::mem::replace(&mut lock(&self.status).is_running, true);
-        if was_running {
-            return Reply::error("ERR Background save already in progress");
+        let began = Instant::now();
+        match &mut lock(&self.status).running_since {
+            Some(_) => return Reply::error("ERR Background save already in progress"),
+            idle => *idle = Some(began),
         }
 
         let data_dir = Arc::clone(&self.data_dir);
@@ -82,7 +88,9 @@ impl Backups {
             let saved_at_s = saved_at_s(&data_dir);
             let mut status = lock(&status);
             *status = Status {
-                is_running: false,
+                running_since: None,
+                took: Some(began.elapsed()),
+                count: status.count + 1,
                 has_failed: saved.is_err(),
                 saved_at_s: saved_at_s.unwrap_or(status.saved_at_s),
             };
@@ -95,7 +103,7 @@ impl Backups {
             }
             Err(error) => {
                 let mut status = lock(&self.status);
-                status.is_running = false;
+                status.running_since = None;
                 status.has_failed = true;
                 Reply::error(format!(
                     "ERR cannot start a thread for the backup: {error}; try again"

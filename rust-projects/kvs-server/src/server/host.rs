@@ -43,14 +43,25 @@ impl ServerHost {
         let outcome = if backup.has_failed { "err" } else { "ok" };
         set(
             "rdb_bgsave_in_progress",
-            u8::from(backup.is_running).to_string(),
+            u8::from(backup.running_since.is_some()).to_string(),
         );
         set("rdb_last_bgsave_status", outcome.to_owned());
         set("rdb_last_save_time", backup.saved_at_s.to_string());
+        set("rdb_saves", backup.count.to_string());
+        if let Some(took) = backup.took {
+            set("rdb_last_bgsave_time_sec", took.as_secs().to_string());
+        }
+        if let Some(since) = backup.running_since {
+            let seconds = since.elapsed().as_secs();
+            set("rdb_current_bgsave_time_sec", seconds.to_string());
+        }
 
         set("applied_seq", self.engine.applied().to_string());
         set("acknowledged_seq", self.engine.acknowledged().to_string());
         set("writable", u8::from(self.is_writable()).to_string());
+        if !self.is_writable() {
+            set("aof_last_write_status", "err".to_owned());
+        }
         if let Some(cause) = self.engine.poisoned() {
             set("poisoned", cause);
         }
@@ -94,7 +105,6 @@ impl ServerInfo for ServerHost {
         info.set("Server", "clock_skew_ms", self.clock.skew_ms());
         info.set("Stats", "expired_keys", self.expired_keys.get());
         info.set("Stats", "evicted_keys", self.evicted_keys.get());
-        info.set("Replication", "connected_slaves", 0);
         self.persistence(&mut info);
 
         // The other engines must read all data to count it, so they count only if the client names
@@ -122,11 +132,10 @@ impl ServerInfo for ServerHost {
         parameters.extend([
             ("appendfsync", sync.to_owned()),
             ("dir", self.config.data_dir.display().to_string()),
-            (
-                "proto-max-bulk-len",
-                self.config.max_value_bytes.to_string(),
-            ),
         ]);
+
+        let limits = super::local::budget(&self.config, self.engine.limits()).limits;
+        parameters.extend(resp_server::size_parameters(limits, usize::MAX));
         parameters
     }
 }

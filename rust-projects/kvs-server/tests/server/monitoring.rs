@@ -1,11 +1,15 @@
 //! Tests of the commands, metrics and log lines for operators.
 
+use std::collections::BTreeMap;
+
 use resp::Reply;
 use serde_json::{Value, json};
 use test_support::client_commands::{self, exchange};
-use test_support::{RawConnection, Server, ask, call, connect, http_get, monitoring, number};
+use test_support::{
+    Process, RawConnection, Server, ask, call, connect, http_get, monitoring, number,
+};
 
-use crate::harness::{in_memory, on_disk, start_with_password};
+use crate::harness::{SERVER, command, in_memory, on_disk, start_with_password};
 
 const ALERTS: &str = include_str!("../../../../packaging/prometheus-alerts.yml");
 const DASHBOARD: &str = include_str!("../../../../packaging/grafana-dashboard.json");
@@ -207,5 +211,101 @@ fn promtool_accepts_the_alerts_and_the_dashboard_queries() {
     let queries = json!({"groups": [{"name": "dashboard", "rules": rules}]}).to_string();
     for rules in [ALERTS, &queries] {
         monitoring::promtool(&["check", "rules", "/dev/stdin"], rules);
+    }
+}
+
+/// Returns the names and values of the fields of INFO.
+fn info_fields(port: u16) -> BTreeMap<String, String> {
+    let Reply::Bulk(text) = ask(port, &["INFO"]) else {
+        panic!("INFO has failed");
+    };
+    let fields = str::from_utf8(&text).unwrap().lines();
+    fields
+        .filter_map(|line| line.split_once(':'))
+        .map(|(name, value)| (name.to_owned(), value.to_owned()))
+        .collect()
+}
+
+#[test]
+#[ignore = "needs redis-server"]
+fn info_has_each_field_of_redis_unless_it_is_listed_as_absent() {
+    const ABSENT: &str = include_str!("../../../lib/redis/resp-server/src/info/absent.txt");
+    test_support::require("redis-server");
+    let (server, dir) = on_disk(&[]);
+    let port = test_support::free_ports(1).start;
+    let options = format!("--bind 127.0.0.1 --port {port} --logfile redis.log");
+    let _redis = Process::start(command("redis-server", dir.path(), &options)).unwrap();
+
+    let ours = info_fields(server.addr.port());
+    let lines = ABSENT.lines().filter(|line| !line.starts_with('#'));
+    let absent = Vec::from_iter(lines.flat_map(str::split_whitespace));
+    for name in info_fields(port).keys() {
+        assert_ne!(ours.contains_key(name), absent.contains(&&**name), "{name}");
+    }
+}
+
+#[test]
+fn info_counts_errors_subscribers_and_watchers() {
+    let (server, _dir) = in_memory(&[]);
+    let port = server.addr.port();
+    let [mut app, mut subscriber] = [(); 2].map(|()| connect(port));
+    call(&mut subscriber, &["PSUBSCRIBE", "news.*"]);
+    for request in [
+        "CONFIG RESETSTAT",
+        "ACL SETUSER app on nopass ~own +get +watch +publish",
+        "AUTH app any",
+        "WATCH own",
+        "GET other",
+        "GET another",
+        "DEL own",
+        "PUBLISH news 1",
+        "GET",
+    ] {
+        call(&mut app, &Vec::from_iter(request.split(' ')));
+    }
+
+    let expected = "total_error_replies:5 errorstat_NOPERM:count=4 errorstat_ERR:count=1 \
+        acl_access_denied_key:2 acl_access_denied_cmd:1 acl_access_denied_channel:1 \
+        pubsub_clients:1 pubsub_patterns:1 pubsub_channels:0 watching_clients:1";
+    let fields = info_fields(port);
+    for (name, value) in expected.split(' ').filter_map(|it| it.split_once(':')) {
+        assert_eq!(fields[name], value, "{name} in {fields:?}");
+    }
+}
+
+#[test]
+fn public_address_without_a_password_is_served_with_a_warning() {
+    let port = test_support::free_ports(1).start;
+    let dir = tempfile::tempdir().unwrap();
+    let log = tempfile::NamedTempFile::new().unwrap();
+    let options = format!("--data-dir . --addr 0.0.0.0:{port} --without-password");
+    let mut command = command(SERVER, dir.path(), &options);
+    command.stderr(log.reopen().unwrap());
+    let mut server = Process::start(command).unwrap();
+
+    assert_eq!(ask(port, &["SET", "key", "value"]), Reply::OK);
+    assert!(server.terminate().unwrap().success());
+    let log = std::fs::read_to_string(log).unwrap();
+    assert!(log.contains("clients need no password"), "{log}");
+}
+
+#[test]
+fn server_is_a_redis_cluster_in_all_replies_or_in_none() {
+    for flags in [&[][..], &["--emulate-cluster"]] {
+        let (server, _dir) = in_memory(flags);
+        let replies = exchange(
+            server.addr.port(),
+            "HELLO\nINFO\nCONFIG GET cluster-enabled\nCLUSTER INFO\nQUIT\n",
+        );
+
+        for sign in [
+            "mode\r\n$7\r\ncluster",
+            "redis_mode:cluster",
+            "cluster_enabled:1",
+            "cluster-enabled\r\n$3\r\nyes",
+            "cluster_state:ok",
+        ] {
+            assert_eq!(replies.contains(sign), !flags.is_empty(), "{sign}");
+        }
     }
 }

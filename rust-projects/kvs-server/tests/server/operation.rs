@@ -226,6 +226,5 @@ fn server_answers_and_stops_while_it_opens_its_data() {
         replies.starts_with("+OK\r\n-LOADING") && replies.contains("loading:1"),
         "{replies}"
     );
-    assert_eq!(exchange(port, "SENTINEL MASTERS\nQUIT\n"), "");
     assert!(server.terminate().unwrap().success());
 }

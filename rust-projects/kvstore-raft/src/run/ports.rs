@@ -76,6 +76,7 @@ impl Services {
         config: &mut Config,
     ) -> Result<(String, Arc<MemoryPool>), RunError> {
         let mut options = config.clients.clone();
+        options.is_sentinel = true;
         let redis_bytes = options.client_memory_bytes() - tikv_memory_bytes(config);
         options.max_client_memory_mib = Some((redis_bytes >> 20) as u32);
         let stats = Arc::clone(&self.inbox.metrics().clients);

@@ -7,7 +7,7 @@ use resp::{Client, Reply};
 use test_support::client_commands::exchange;
 use test_support::{Cluster, FakeClock, LibraryTests, call, connect, info_number, until};
 
-use crate::support::{prepare_cluster, start_cluster, start_with_password};
+use crate::support::{prepare_cluster, start_cluster};
 
 #[test]
 fn cluster_keeps_all_writes_when_the_leader_dies() {
@@ -254,7 +254,9 @@ fn wait_for_nodes(client: &mut Client<TcpStream>, is_expected: impl Fn(&str) -> 
 }
 
 fn run_with_failover(tests: LibraryTests) {
-    let mut cluster = start_with_password(3);
+    let mut cluster = prepare_cluster(3, 3);
+    cluster.write_file("password", "s3cret\n");
+    cluster.start_all("--password-file=password --emulate-cluster");
     let mut client = connect(cluster.port(1));
     call(&mut client, &["AUTH", "s3cret"]);
     wait_for_nodes(&mut client, |text| text.matches(" connected").count() == 3);
@@ -277,10 +279,26 @@ fn javascript_libraries_work_and_fail_over() {
 }
 
 #[test]
+fn node_is_a_sentinel_but_no_redis_cluster_by_default() {
+    let cluster = start_cluster(1, "");
+    assert_eq!(cluster.ask(1, &["SET", "ready", "1"]), Reply::OK);
+
+    let masters = format!("{:?}", cluster.ask(1, &["SENTINEL", "MASTERS"]));
+    assert!(masters.contains("keyproof"), "{masters}");
+    assert_eq!(
+        call(&mut connect(cluster.port(1)), &["CLUSTER", "SLOTS"]),
+        Reply::error("ERR This instance has cluster support disabled")
+    );
+}
+
+#[test]
 fn clients_learn_the_new_leader_and_avoid_the_dead_one() {
     let mut cluster = prepare_cluster(3, 3);
     for id in 1..=3 {
-        cluster.start(id, &format!("--advertise-addr=kv{id}:7000"));
+        cluster.start(
+            id,
+            &format!("--advertise-addr=kv{id}:7000 --emulate-cluster"),
+        );
     }
     let mut clients = [1, 2, 3].map(|id| connect(cluster.port(id)));
     for client in &mut clients {

@@ -3,11 +3,21 @@
 
 use std::ffi::OsString;
 use std::path::PathBuf;
+use std::sync::OnceLock;
 
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command, value_parser};
 
 const ID: &str = "configuration-file";
+
+/// The file from which this process has read its options.
+static PATH: OnceLock<PathBuf> = OnceLock::new();
+
+/// Returns the absolute path of this process's configuration file; empty if it has none.
+#[must_use]
+pub fn config_path() -> PathBuf {
+    PATH.get().cloned().unwrap_or_default()
+}
 
 /// Returns the option `--config FILE`. [`parse`](crate::parse) reads the file if a command has it.
 #[must_use]
@@ -44,6 +54,8 @@ pub(crate) fn arguments(command: &Command, given: &[OsString]) -> Result<Vec<OsS
 
     let text = std::fs::read_to_string(path)
         .map_err(|error| format!("--config: cannot read {}: {error}", path.display()))?;
+    PATH.get_or_init(|| std::path::absolute(path).unwrap_or_else(|_| path.clone()));
+
     let mut added = Vec::new();
     for (line, number) in text.lines().map(str::trim).zip(1..) {
         if line.is_empty() || line.starts_with('#') {

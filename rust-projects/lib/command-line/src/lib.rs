@@ -19,7 +19,7 @@ use std::process::exit;
 use clap::{Arg, Command, Parser, value_parser};
 use clap_complete::Shell;
 
-pub use config_file::config_option;
+pub use config_file::{config_option, config_path};
 pub use terminal::{print_to_stderr, stdout};
 
 const COMPLETIONS: &str = "completions";

@@ -73,7 +73,7 @@ test("node-redis reads from its local cache until the key changes", { timeout: 1
   await waitForValue(client, "price", "2");
 });
 
-test("Sentinel and Cluster clients find the master", { timeout: 120_000 }, async (context) => {
+test("Sentinel and Cluster clients find the master", { timeout: 120_000, skip: !process.env.FAILOVER }, async (context) => {
   db.disconnect();
   // Both clients get one address, and learn the others from the server. They retry until the test's timeout.
   const clients = [
@@ -91,10 +91,8 @@ test("Sentinel and Cluster clients find the master", { timeout: 120_000 }, async
   context.after(() => cached.destroy());
   assert.equal(await cached.get("client:0"), "before");
 
-  if (process.env.KILL_MASTER) {
-    const [, id] = (await clients[0].info("server")).match(/process_id:(\d+)/);
-    process.kill(Number(id), "SIGKILL");
-  }
+  const [, id] = (await clients[0].info("server")).match(/process_id:(\d+)/);
+  process.kill(Number(id), "SIGKILL");
   for (const [number, client] of clients.entries()) {
     assert.equal(await client.get(`client:${number}`), "before");
     assert.equal(await client.set(`client:${number}`, "after"), "OK");

@@ -104,6 +104,7 @@ def when_connected(request):
             time.sleep(0.05)
 
 
+@unittest.skipUnless(os.environ.get("FAILOVER"), "needs a cluster")
 class Failover(unittest.TestCase):
     def test_sentinel_and_cluster_clients_find_the_master(self):
         others = redis.Redis(HOST, PORT, **OPTIONS).sentinel_sentinels("keyproof")
@@ -116,8 +117,7 @@ class Failover(unittest.TestCase):
         locks = [client.lock(f"lock:{number}", timeout=HOUR) for number, client in enumerate(clients)]
         for lock in locks:
             self.assertTrue(lock.acquire(blocking=False))
-        if os.environ.get("KILL_MASTER"):
-            os.kill(clients[0].info("server")["process_id"], signal.SIGKILL)
+        os.kill(clients[0].info("server")["process_id"], signal.SIGKILL)
         for lock in locks:
             self.assertTrue(when_connected(lock.owned))
             lock.release()

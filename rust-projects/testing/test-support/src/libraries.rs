@@ -32,10 +32,10 @@ impl LibraryTests {
         Self(command)
     }
 
-    /// Makes the last test kill the node that its clients are connected to.
+    /// Adds a test that kills the leader of a cluster with `--emulate-cluster`.
     #[must_use]
     pub fn with_failover(mut self) -> Self {
-        self.0.env("KILL_MASTER", "1");
+        self.0.env("FAILOVER", "1");
         self
     }
 

@@ -240,7 +240,7 @@ impl Store {
     }
 }
 
-fn budget(config: &Config, engine: Limits) -> Budget {
+pub(super) fn budget(config: &Config, engine: Limits) -> Budget {
     // SETRANGE and APPEND must not build a value that is too long for a reply.
     let value_bytes = config.max_value_bytes.min(config.max_message_bytes());
     let limits = Limits {

@@ -223,6 +223,7 @@ impl ServerInfo for Store {
         info.set("Server", "engine", self.engine.kind());
         info.set("Server", "store", self.engine.address());
         info.set("Stats", "expired_keys", self.expired_keys.get());
+        info.set("Stats", "evicted_keys", 0);
         info.set("Stats", "store_transactions", self.transactions.get());
         info.set("Stats", "store_attempts", self.attempts.get());
         info.set("Stats", "store_reads", self.reads.get());
@@ -231,11 +232,12 @@ impl ServerInfo for Store {
             "store_unknown_outcomes",
             self.unknown_outcomes.get(),
         );
-        info.set("Replication", "connected_slaves", 0);
         info.into_text()
     }
 
     fn config(&self) -> Vec<(&'static str, String)> {
-        self.clients.parameters()
+        let mut parameters = self.clients.parameters();
+        parameters.extend(resp_server::size_parameters(self.budget.limits, usize::MAX));
+        parameters
     }
 }

@@ -11,7 +11,7 @@ use executor::{Access, Budget, Request};
 use raft::Refused;
 use redis_replica::Answer;
 use resp::Reply;
-use resp_server::{Backend, Client, Clients, ServerInfo, Session, Topology};
+use resp_server::{Backend, Client, Clients, ServerInfo, Session, Topology, size_parameters};
 
 use super::attest::Attester;
 use super::contact::can_read;
@@ -162,6 +162,7 @@ impl Backend for NodeBackend {
                 return Some(Reply::Integer(voters as i64 / 2));
             }
             "INFO" => self.status = inbox.status().await,
+            "CLUSTER" if !self.clients.emulates_cluster() => {}
             "CLUSTER" | "ROLE" => self.failover.refresh(inbox).await,
             "SENTINEL" => {
                 self.failover.refresh(inbox).await;
@@ -199,6 +200,7 @@ impl ServerInfo for NodeBackend {
         let mut info = self.clients.info(sections);
         info.set("Server", "kvs_node_version", env!("CARGO_PKG_VERSION"));
         if let Some((status, data)) = &self.status {
+            info.set("Replication", "master_repl_offset", status.applied);
             info.set_data(&data.summary);
             info.set("Stats", "expired_keys", data.removed.expired);
             info.set("Stats", "evicted_keys", data.removed.evicted);
@@ -236,10 +238,8 @@ impl ServerInfo for NodeBackend {
 
     fn config(&self) -> Vec<(&'static str, String)> {
         let mut parameters = self.clients.parameters();
-        parameters.extend([
-            ("appendfsync", "always".to_owned()),
-            ("proto-max-bulk-len", MAX_REQUEST_BYTES.to_string()),
-        ]);
+        parameters.push(("appendfsync", "always".to_owned()));
+        parameters.extend(size_parameters(self.budget.limits, MAX_REQUEST_BYTES));
         parameters
     }
 }

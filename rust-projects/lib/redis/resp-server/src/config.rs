@@ -18,8 +18,8 @@ pub const DEFAULT_ADDR: &str = "127.0.0.1:4000";
 #[derive(Debug, Clone, clap::Args)]
 pub struct ClientOptions {
     /// Address for Redis clients: HOST:PORT, or the path of a Unix socket; repeat for more. Port 0
-    /// picks a free port. An address that other machines can reach needs --password-file or
-    /// --client-tls-ca
+    /// picks a free port. An address that other machines can reach needs --password-file,
+    /// --client-tls-ca or --without-password
     #[arg(long, value_name = "ADDRESS", value_delimiter = ',', default_value = DEFAULT_ADDR)]
     pub addr: Vec<Address>,
 
@@ -35,6 +35,12 @@ pub struct ClientOptions {
     /// File with the password of the user `default` in its first line; reloaded when it changes
     #[arg(long, value_name = "FILE", help_heading = "Security")]
     pub password_file: Option<PathBuf>,
+
+    /// Allow an --addr that other machines can reach, although clients need no password. Everyone
+    /// who can connect may then read and delete all data, so use it only in a private network
+    #[arg(long, conflicts_with_all = ["password_file", "client_tls_ca"])]
+    #[arg(help_heading = "Security")]
+    pub without_password: bool,
 
     /// Certificate chain to present to clients, in PEM; reloaded when it changes. Clients must
     /// then use TLS, except on Unix sockets
@@ -62,6 +68,15 @@ pub struct ClientOptions {
     #[arg(long, alias = "timeout", value_name = "SECONDS", default_value_t = 0)]
     #[arg(help_heading = "Connections")]
     pub idle_timeout_s: u32,
+
+    /// Answer as a Redis Cluster with one shard, for clients that support nothing else. Other
+    /// clients may then refuse commands with several keys, and SELECT
+    #[arg(long, help_heading = "Connections")]
+    pub emulate_cluster: bool,
+
+    /// True if the server also answers as a Redis Sentinel, as a node of a cluster does.
+    #[arg(skip)]
+    pub is_sentinel: bool,
 
     /// Memory for the requests, replies and transactions of all clients together, in MiB. Large
     /// requests wait for it; above it, the largest connections are closed [default: an eighth of
@@ -113,11 +128,14 @@ impl Default for ClientOptions {
             port: None,
             socket_mode: 0o600,
             password_file: None,
+            without_password: false,
             client_tls_cert: None,
             client_tls_key: None,
             client_tls_ca: None,
             max_connections: 10_000,
             idle_timeout_s: 0,
+            emulate_cluster: false,
+            is_sentinel: false,
             max_client_memory_mib: None,
             slowlog_ms: 10,
             max_memory: 0,
@@ -151,6 +169,15 @@ impl ClientOptions {
     /// Returns the first address that is not a Unix socket.
     pub fn tcp_addr(&self) -> Option<SocketAddr> {
         self.addresses().find_map(|address| address.tcp())
+    }
+
+    /// Returns the kind of server that HELLO and INFO report.
+    pub(crate) fn mode(&self) -> &'static str {
+        if self.emulate_cluster {
+            "cluster"
+        } else {
+            "standalone"
+        }
     }
 
     pub(crate) fn addresses(&self) -> impl Iterator<Item = Address> {

@@ -10,7 +10,7 @@ use std::future::poll_fn;
 use std::io;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
@@ -235,7 +235,8 @@ impl<'a, B: Backend> Connection<'a, B> {
 
     /// Appends the error reply for input that can't be parsed.
     fn report_protocol_error(&mut self, error: ProtocolError) {
-        count(&self.client.clients.stats.protocol_errors, 1);
+        let stats = &self.client.clients.stats;
+        stats.protocol_errors.fetch_add(1, Ordering::Relaxed);
         if error == ProtocolError::Http
             && lock(&self.client.clients.http_log).allows(Instant::now())
         {
@@ -327,7 +328,7 @@ impl<'a, B: Backend> Connection<'a, B> {
             Poll::Ready(received) => {
                 let received = received?;
                 self.read_size.adapt(received, capacity);
-                count(&self.client.clients.stats.bytes_in, received);
+                self.client.clients.stats.count_read(received);
                 Poll::Ready(Ok(received))
             }
             Poll::Pending => {
@@ -358,7 +359,7 @@ impl<'a, B: Backend> Connection<'a, B> {
             Poll::Pending => self.send_and_receive(&mut sent).await?,
         }
 
-        count(&self.client.clients.stats.bytes_out, sent);
+        self.client.clients.stats.count_write(sent);
         self.output.clear();
         if self.output.capacity() > BUSY_BUFFER_BYTES {
             self.output = Vec::new();
@@ -400,7 +401,7 @@ impl<'a, B: Backend> Connection<'a, B> {
                 Progress::SentPart => {}
                 Progress::Received(0) => may_receive = false,
                 Progress::Received(received) => {
-                    count(&self.client.clients.stats.bytes_in, received);
+                    self.client.clients.stats.count_read(received);
                 }
             }
         }
@@ -478,10 +479,6 @@ fn poll_read<S: AsyncRead + Unpin>(
     let mut buffer = buffer.limit(limit);
     let received = ready!(pin!(stream.read_buf(&mut buffer)).poll(context))?;
     Poll::Ready(Ok(received))
-}
-
-fn count(counter: &AtomicU64, n: usize) {
-    counter.fetch_add(n as u64, Ordering::Relaxed);
 }
 
 #[cfg(test)]

@@ -1,18 +1,26 @@
-//! The text of INFO, and the fields of INFO and CONFIG GET that both servers have. Fields have the
-//! names that Redis uses.
+//! The text of INFO, and the fields of INFO and CONFIG GET that both servers have.
+//!
+//! INFO has each field of Valkey 9.1 that has a true value here. `info/absent.txt` lists the
+//! others.
 
 use std::fmt::Display;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::UNIX_EPOCH;
 
 use commands::eviction::MemoryLimit;
-use commands::keyspace::{KeyCount, Summary};
+use commands::keyspace::{KEY_OVERHEAD_BYTES, KeyCount, Summary, VALUE_OVERHEAD_BYTES};
 use commands::{REDIS_VERSION, lookups};
 use storage::pool::Part;
 
-use crate::Clients;
-use crate::process::{Usage, system_memory_bytes};
+use crate::process::{Usage, operating_system, system_memory_bytes};
 use crate::settings::Setting;
+use crate::state::SubscriptionKind;
 use crate::stats::CommandUsage;
+use crate::{Address, Clients, lock};
+
+/// The fields that never change, in the format of INFO. Most count things that this server never
+/// does, such as forking. A backend replaces some of them.
+const CONSTANTS: &str = include_str!("info/constants.txt");
 
 /// The highest `used_memory` that this process has reported, or its peak resident memory.
 static PEAK_BYTES: AtomicU64 = AtomicU64::new(0);
@@ -47,25 +55,43 @@ impl Info<'_> {
     /// Adds or replaces a field, if the client asked for its section. Line breaks in `value` become
     /// spaces.
     pub fn set(&mut self, section: &'static str, name: &str, value: impl Display) {
-        if !self.wants(section) {
+        let Some(fields) = self.section(section) else {
             return;
+        };
+
+        let value = value.to_string().replace(['\r', '\n'], " ");
+        match fields.iter_mut().find(|(other, _)| other == name) {
+            Some((_, old)) => *old = value,
+            None => fields.push((name.to_owned(), value)),
+        }
+    }
+
+    /// Returns the fields of a section, which it adds if necessary; `None` if the client did not
+    /// ask for it.
+    fn section(&mut self, title: &'static str) -> Option<&mut Vec<(String, String)>> {
+        if !self.wants(title) {
+            return None;
         }
 
-        let known = self
-            .sections
-            .iter()
-            .position(|(title, _)| *title == section);
+        let known = self.sections.iter().position(|(other, _)| *other == title);
         let position = known.unwrap_or_else(|| {
-            self.sections.push((section, Vec::new()));
+            self.sections.push((title, Vec::new()));
             self.sections.len() - 1
         });
+        Some(&mut self.sections[position].1)
+    }
 
-        let (_, fields) = &mut self.sections[position];
-        fields.retain(|(other, _)| other != name);
-        fields.push((
-            name.to_owned(),
-            value.to_string().replace(['\r', '\n'], " "),
-        ));
+    /// Adds the [`CONSTANTS`], and the sections that may stay empty.
+    fn set_constants(&mut self) {
+        let mut section = "";
+        for line in CONSTANTS.lines() {
+            if let Some(title) = line.strip_prefix("# ") {
+                section = title;
+                self.section(title);
+            } else if let Some((name, value)) = line.split_once(':') {
+                self.set(section, name, value);
+            }
+        }
     }
 
     /// Adds the size of the data, and the number of keys in each database.
@@ -106,10 +132,15 @@ impl Info<'_> {
     /// Adds `used_memory`, and the fields that Redis derives from it.
     fn set_used_memory(&mut self, bytes: u64) {
         let peak = PEAK_BYTES.fetch_max(bytes, Relaxed).max(bytes);
-        let ratio = self.resident_bytes as f64 / bytes.max(1) as f64;
         self.set_memory("used_memory", bytes);
         self.set_memory("used_memory_peak", peak);
+        let percent = 100.0 * bytes as f64 / peak.max(1) as f64;
+        self.set("Memory", "used_memory_peak_perc", format!("{percent:.2}%"));
+
+        let ratio = self.resident_bytes as f64 / bytes.max(1) as f64;
+        let difference = self.resident_bytes.cast_signed() - bytes.cast_signed();
         self.set("Memory", "mem_fragmentation_ratio", format!("{ratio:.2}"));
+        self.set("Memory", "mem_fragmentation_bytes", difference);
     }
 
     /// Adds the memory and the processor time of the process, if the system reports them.
@@ -121,9 +152,6 @@ impl Info<'_> {
             self.set_memory("used_memory_rss", usage.resident_bytes);
             self.set("CPU", "used_cpu_sys", usage.system_seconds);
             self.set("CPU", "used_cpu_user", usage.user_seconds);
-            // The server never forks.
-            self.set("CPU", "used_cpu_sys_children", 0);
-            self.set("CPU", "used_cpu_user_children", 0);
         }
         if let Some(bytes) = system_memory_bytes() {
             self.set_memory("total_system_memory", bytes);
@@ -146,76 +174,26 @@ impl Clients {
     /// Returns the fields of INFO about the process and its connections. `requested` are the
     /// arguments of INFO.
     pub fn info<'a>(&self, requested: &'a [String]) -> Info<'a> {
-        let settings = self.settings();
-        let stats = &self.stats;
         let mut info = Info {
             requested,
-            memory_limit: settings.memory_limit(),
+            memory_limit: self.settings().memory_limit(),
             ..Info::default()
         };
 
+        // Some tools expect the version in the first line.
         info.set("Server", "redis_version", REDIS_VERSION);
-        info.set("Server", "redis_mode", "standalone");
-        info.set("Server", "os", std::env::consts::OS);
-        info.set("Server", "process_id", std::process::id());
-        info.set("Server", "tcp_port", self.port());
-        let uptime_s = self.started.elapsed().as_secs();
-        info.set("Server", "uptime_in_seconds", uptime_s);
-        info.set("Server", "uptime_in_days", uptime_s / (24 * 60 * 60));
-
-        info.set(
-            "Clients",
-            "connected_clients",
-            stats.connected.load(Relaxed),
-        );
-        let blocked = self.waiters().blocked.load(Relaxed);
-        info.set("Clients", "blocked_clients", blocked);
-        info.set("Clients", "tracking_clients", self.trackers.clients());
-        info.set("Clients", "maxclients", settings.max_connections());
-
-        info.set_process();
-        for part in Part::ALL {
-            let name = match part {
-                Part::Clients => "mem_clients_normal".to_owned(),
-                part => format!("mem_{}", part.name()),
-            };
-            info.set("Memory", &name, settings.memory().used(part));
+        info.set_constants();
+        self.describe_server(&mut info);
+        self.describe_memory(&mut info);
+        self.describe_errors(&mut info);
+        if info.wants("Clients") {
+            self.describe_connections(&mut info);
         }
-        info.set_memory("maxmemory", settings.memory_budget().bytes);
-        info.set_memory(
-            "max_data_size",
-            settings.get(Setting::MaxDataSize).cast_unsigned(),
-        );
-        let policy = settings.show(Setting::MaxMemoryPolicy);
-        info.set("Memory", "maxmemory_policy", policy);
-
-        info.set("Persistence", "loading", 0);
-
-        info.set(
-            "Stats",
-            "total_commands_processed",
-            stats.commands.total_calls(),
-        );
-        for (name, value) in [
-            ("instantaneous_ops_per_sec", &stats.commands_per_second),
-            ("total_connections_received", &stats.accepted),
-            ("total_net_input_bytes", &stats.bytes_in),
-            ("total_net_output_bytes", &stats.bytes_out),
-            ("rejected_connections", &stats.rejected),
-            ("evicted_clients", &stats.evicted),
-            ("protocol_errors", &stats.protocol_errors),
-            ("acl_access_denied_auth", &stats.auth_failures),
-        ] {
-            info.set("Stats", name, value.load(Relaxed));
+        if info.wants("Stats") {
+            self.describe_load(&mut info);
         }
-        info.set("Stats", "tracking_total_items", self.trackers.reads());
-        info.set("Stats", "keyspace_hits", lookups::hits());
-        info.set("Stats", "keyspace_misses", lookups::misses());
 
-        // For clients, `master` means that the server accepts writes. Every node of a cluster does.
-        info.set("Replication", "role", "master");
-
-        for CommandUsage { name, calls, took } in stats.commands.used() {
+        for CommandUsage { name, calls, took } in self.stats.commands.used() {
             let micros = took.as_micros();
             let per_call = micros as f64 / calls as f64;
             let value = format_args!("calls={calls},usec={micros},usec_per_call={per_call:.2}");
@@ -224,12 +202,152 @@ impl Clients {
         info
     }
 
+    fn describe_server(&self, info: &mut Info<'_>) {
+        let is_cluster = self.emulates_cluster();
+        info.set("Cluster", "cluster_enabled", u8::from(is_cluster));
+
+        let mut set = |name: &str, value: &dyn Display| info.set("Server", name, value);
+        set("redis_mode", &self.options.mode());
+        set("server_mode", &self.options.mode());
+        set("os", &operating_system());
+        set("arch_bits", &usize::BITS);
+        let is_linux = cfg!(target_os = "linux");
+        set(
+            "multiplexing_api",
+            &if is_linux { "epoll" } else { "kqueue" },
+        );
+
+        set("process_id", &std::process::id());
+        set("run_id", &self.run_id);
+        let executable = std::env::current_exe().unwrap_or_default();
+        set("executable", &executable.display());
+        set("config_file", &command_line::config_path().display());
+
+        let now = UNIX_EPOCH.elapsed().unwrap_or_default();
+        let uptime_s = self.started.elapsed().as_secs();
+        set("server_time_usec", &now.as_micros());
+        set("uptime_in_seconds", &uptime_s);
+        set("uptime_in_days", &(uptime_s / (24 * 60 * 60)));
+
+        set("tcp_port", &self.port());
+        for (number, address) in self.options.addresses().enumerate() {
+            set(&format!("listener{number}"), &self.listener(&address));
+        }
+    }
+
+    fn listener(&self, address: &Address) -> String {
+        let Some(addr) = address.tcp() else {
+            return format!("name=unix,bind={address}");
+        };
+        let has_tls = self.options.client_tls_cert.is_some();
+        let name = if has_tls { "tls" } else { "tcp" };
+        format!("name={name},bind={},port={}", addr.ip(), addr.port())
+    }
+
+    fn describe_connections(&self, info: &mut Info<'_>) {
+        let mut subscribed = 0;
+        let mut watching = 0;
+        for client in self.open() {
+            let session = &lock(&client.last_activity).session;
+            subscribed += usize::from(session.is_subscribed());
+            watching += usize::from(session.watched_keys > 0);
+        }
+
+        for (name, count) in [
+            ("connected_clients", self.stats.connected.load(Relaxed)),
+            ("blocked_clients", self.waiters().blocked.load(Relaxed)),
+            ("tracking_clients", self.trackers.clients()),
+            ("pubsub_clients", subscribed),
+            ("watching_clients", watching),
+            ("total_blocking_keys", self.waiters().key_count()),
+        ] {
+            info.set("Clients", name, count);
+        }
+        info.set("Clients", "maxclients", self.settings().max_connections());
+    }
+
+    fn describe_memory(&self, info: &mut Info<'_>) {
+        let settings = self.settings();
+        info.set_process();
+
+        for part in Part::ALL {
+            let name = match part {
+                Part::Clients => "mem_clients_normal".to_owned(),
+                part => format!("mem_{}", part.name()),
+            };
+            info.set("Memory", &name, settings.memory().used(part));
+        }
+
+        let max_data_size = settings.get(Setting::MaxDataSize).cast_unsigned();
+        let policy = settings.show(Setting::MaxMemoryPolicy);
+        info.set_memory("maxmemory", settings.memory_budget().bytes);
+        info.set_memory("max_data_size", max_data_size);
+        info.set("Memory", "maxmemory_policy", policy);
+    }
+
+    fn describe_load(&self, info: &mut Info<'_>) {
+        let stats = &self.stats;
+        let mut set = |name, value: &dyn Display| info.set("Stats", name, value);
+
+        set("total_commands_processed", &stats.commands.total_calls());
+        for (name, counter) in [
+            ("total_connections_received", &stats.accepted),
+            ("total_net_input_bytes", &stats.bytes_in),
+            ("total_net_output_bytes", &stats.bytes_out),
+            ("total_reads_processed", &stats.reads),
+            ("total_writes_processed", &stats.writes),
+            ("rejected_connections", &stats.rejected),
+            ("evicted_clients", &stats.evicted),
+            ("protocol_errors", &stats.protocol_errors),
+            ("acl_access_denied_auth", &stats.auth_failures),
+        ] {
+            set(name, &counter.load(Relaxed));
+        }
+        set("keyspace_hits", &lookups::hits());
+        set("keyspace_misses", &lookups::misses());
+
+        let rates = *lock(&stats.rates);
+        let kib = |bytes: f64| format!("{:.2}", bytes / 1024.0);
+        set("instantaneous_ops_per_sec", &rates.commands.round());
+        set("instantaneous_input_kbps", &kib(rates.bytes_in));
+        set("instantaneous_output_kbps", &kib(rates.bytes_out));
+
+        set("tracking_total_items", &self.trackers.reads());
+        set("tracking_total_keys", &self.trackers.keys());
+        set("tracking_total_prefixes", &self.trackers.prefixes());
+
+        for (name, kind) in [
+            ("pubsub_channels", SubscriptionKind::Channel),
+            ("pubsub_patterns", SubscriptionKind::Pattern),
+            ("pubsubshard_channels", SubscriptionKind::Shard),
+        ] {
+            set(name, &lock(&self.subscribers.table).count(kind));
+        }
+    }
+
+    fn describe_errors(&self, info: &mut Info<'_>) {
+        let errors = lock(&self.stats.errors).clone();
+        info.set("Stats", "total_error_replies", errors.total);
+        info.set("Stats", "acl_access_denied_cmd", errors.denied_commands);
+        info.set("Stats", "acl_access_denied_key", errors.denied_keys);
+        info.set("Stats", "acl_access_denied_channel", errors.denied_channels);
+
+        for (code, count) in errors.by_code {
+            let name = format!("errorstat_{code}");
+            info.set("Errorstats", &name, format_args!("count={count}"));
+        }
+    }
+
     /// Returns the parameters of CONFIG GET that both servers have.
     pub fn parameters(&self) -> Vec<(&'static str, String)> {
         let fixed = [
             // redis-benchmark needs `appendonly` and `save`.
             ("appendonly", "yes".to_owned()),
             ("save", String::new()),
+            (
+                "cluster-enabled",
+                if self.emulates_cluster() { "yes" } else { "no" }.to_owned(),
+            ),
             ("databases", commands::Database::COUNT.to_string()),
             (
                 "maxmemory-clients",
@@ -250,6 +368,20 @@ impl Clients {
     fn port(&self) -> u16 {
         self.options.tcp_addr().map_or(0, |addr| addr.port())
     }
+}
+
+/// Returns the parameters of CONFIG GET that give the longest key, string and argument, in bytes.
+pub fn size_parameters(
+    limits: storage::Limits,
+    argument_bytes: usize,
+) -> [(&'static str, String); 3] {
+    let string_bytes = limits.value_bytes - VALUE_OVERHEAD_BYTES;
+    [
+        ("max-key-size", limits.key_bytes - KEY_OVERHEAD_BYTES),
+        ("max-string-size", string_bytes),
+        ("proto-max-bulk-len", argument_bytes.min(string_bytes)),
+    ]
+    .map(|(name, bytes)| (name, bytes.to_string()))
 }
 
 /// Formats a size as Redis does, such as `1.50M`.

@@ -88,7 +88,7 @@ pub use backend::{Backend, Refusal};
 pub use clients::{CensusReport, Client, Clients, Memory, Waiters};
 pub use config::{ClientOptions, DEFAULT_ADDR};
 pub use coordination::follow_records;
-pub use info::Info;
+pub use info::{Info, size_parameters};
 pub use listener::{Address, bind};
 pub use log::LogThread;
 pub use memory_budget::{Deployment, MemoryBudget};

@@ -77,7 +77,9 @@ impl<B: Backend> LoadingHandler<B> {
 
         // After an error reply, some libraries do not ask the next sentinel.
         let command = Command::parse(args);
-        if command.as_ref().is_ok_and(|it| it.name() == "SENTINEL") {
+        if host.clients.options.is_sentinel
+            && command.as_ref().is_ok_and(|it| it.name() == "SENTINEL")
+        {
             return Next::Close;
         }
 

@@ -45,6 +45,16 @@ pub(crate) fn resident_bytes() -> Option<u64> {
     size_field(&fs::read_to_string("/proc/self/status").ok()?, "VmRSS:")
 }
 
+/// Returns the operating system and the architecture, such as `Linux 6.1.0 x86_64`.
+pub(crate) fn operating_system() -> String {
+    use std::env::consts::{ARCH, OS};
+
+    match fs::read_to_string("/proc/sys/kernel/osrelease") {
+        Ok(release) => format!("Linux {} {ARCH}", release.trim()),
+        Err(_) => format!("{OS} {ARCH}"),
+    }
+}
+
 /// Returns the memory of the machine, in bytes; `None` if the system has no `/proc`.
 pub(crate) fn system_memory_bytes() -> Option<u64> {
     size_field(&fs::read_to_string("/proc/meminfo").ok()?, "MemTotal:")

@@ -34,7 +34,7 @@ const FAST_START: Duration = Duration::from_millis(250);
 pub enum StartError {
     /// Other machines can reach the address, and clients need no credentials.
     #[error(
-        "--addr {0} can be reached from other machines: set a password with --password-file FILE, require client certificates with --client-tls-ca, or listen on 127.0.0.1"
+        "--addr {0} can be reached from other machines: set a password with --password-file FILE, require client certificates with --client-tls-ca, or listen on 127.0.0.1; in a private network, you may pass --without-password"
     )]
     Unprotected(SocketAddr),
     /// A file with a password, a certificate or a key cannot be used.
@@ -86,7 +86,13 @@ impl Server {
         if let Some(public) = tcp().find(|addr| !addr.ip().to_canonical().is_loopback())
             && !options.authenticates_clients()
         {
-            return Err(StartError::Unprotected(public));
+            if !options.without_password {
+                return Err(StartError::Unprotected(public));
+            }
+            tracing::warn!(
+                addr = %public,
+                "clients need no password: everyone who can reach this address can read and delete all data"
+            );
         }
 
         let settings = Settings::new(options);

@@ -38,6 +38,10 @@ pub struct Stats {
     pub bytes_in: AtomicU64,
     /// Number of bytes sent to clients.
     pub bytes_out: AtomicU64,
+    /// Number of reads from clients.
+    pub(crate) reads: AtomicU64,
+    /// Number of writes to clients, each of which can contain many replies.
+    pub(crate) writes: AtomicU64,
     /// Number of connections closed because the client sent invalid RESP or exceeded a limit.
     pub protocol_errors: AtomicU64,
     pub(crate) auth_failures: AtomicU64,
@@ -47,13 +51,74 @@ pub struct Stats {
     disk_full: Counter,
     /// Number of entries that were added to the slow log.
     pub(crate) slow_commands: AtomicU64,
-    pub(crate) commands_per_second: AtomicU64,
+    pub(crate) rates: Mutex<Rates>,
+    pub(crate) errors: Mutex<Errors>,
     pub(crate) commands: CommandStats,
     /// Expiry times in seconds since 1970, by the option that names the certificate.
     certificate_expiries: Mutex<BTreeMap<&'static str, u64>>,
 }
 
+/// The load during the last second, per second.
+#[derive(Debug, Default, Clone, Copy)]
+pub(crate) struct Rates {
+    pub(crate) commands: f64,
+    pub(crate) bytes_in: f64,
+    pub(crate) bytes_out: f64,
+}
+
+/// The numbers of error replies.
+#[derive(Debug, Default, Clone)]
+pub(crate) struct Errors {
+    pub(crate) total: u64,
+    /// The replies by their first word, such as `WRONGTYPE`.
+    pub(crate) by_code: BTreeMap<String, u64>,
+    /// The replies `NOPERM`, by what the user was denied.
+    pub(crate) denied_commands: u64,
+    pub(crate) denied_keys: u64,
+    pub(crate) denied_channels: u64,
+}
+
+impl Errors {
+    /// A script can invent error codes, so their number and their length in bytes are limited.
+    const MAX_CODES: usize = 128;
+    const MAX_CODE_BYTES: usize = 32;
+
+    fn add(&mut self, message: &str) {
+        self.total += 1;
+
+        let code = message.split(' ').next().unwrap_or_default();
+        let is_code = (1..=Self::MAX_CODE_BYTES).contains(&code.len())
+            && code.bytes().all(|byte| byte.is_ascii_alphanumeric());
+        if let Some(count) = self.by_code.get_mut(code) {
+            *count += 1;
+        } else if is_code && self.by_code.len() < Self::MAX_CODES {
+            self.by_code.insert(code.to_owned(), 1);
+        }
+
+        match (code, message.rsplit(' ').next()) {
+            ("NOPERM", Some("command")) => self.denied_commands += 1,
+            ("NOPERM", Some("key")) => self.denied_keys += 1,
+            ("NOPERM", Some("channel")) => self.denied_channels += 1,
+            _ => {}
+        }
+    }
+}
+
 impl Stats {
+    /// Counts a read of `bytes` bytes from a client.
+    #[inline]
+    pub(crate) fn count_read(&self, bytes: usize) {
+        self.reads.fetch_add(1, Relaxed);
+        self.bytes_in.fetch_add(bytes as u64, Relaxed);
+    }
+
+    /// Counts a write of `bytes` bytes to a client.
+    #[inline]
+    pub(crate) fn count_write(&self, bytes: usize) {
+        self.writes.fetch_add(u64::from(bytes > 0), Relaxed);
+        self.bytes_out.fetch_add(bytes as u64, Relaxed);
+    }
+
     /// Returns the figures for the status page, for a server whose data is on `disk`.
     pub fn load(&self, disk: Option<Disk>) -> Load {
         Load {
@@ -111,10 +176,12 @@ impl Stats {
         }
     }
 
-    /// Counts an error reply if it rejects a write. The text is all that a follower learns about
-    /// the leader's decision, and a transaction or a script may have added to it.
+    /// Counts an error reply. The text is all that a follower learns about the leader's decision to
+    /// reject a write, and a transaction or a script may have added to it.
     #[cold]
     pub(crate) fn count_error(&self, message: &str) {
+        lock(&self.errors).add(message);
+
         if message.contains(OUT_OF_MEMORY) {
             self.out_of_memory.inc();
         } else if message.starts_with("ERR disk full") {
@@ -148,18 +215,24 @@ impl Stats {
         }
     }
 
-    /// Waits for a second, and then updates [`Stats::commands_per_second`].
+    /// Waits for a second, and then updates [`Stats::rates`].
     pub(crate) async fn measure_for_a_second(&self) {
         let began = Instant::now();
-        let before = self.commands.total_calls();
+        let calls = self.commands.total_calls();
+        let bytes_in = self.bytes_in.load(Relaxed);
+        let bytes_out = self.bytes_out.load(Relaxed);
         tokio::time::sleep(Duration::from_secs(1)).await;
 
-        let calls = self.commands.total_calls().saturating_sub(before);
-        let rate = calls as f64 / began.elapsed().as_secs_f64();
-        self.commands_per_second.store(rate.round() as u64, Relaxed);
+        let seconds = began.elapsed().as_secs_f64();
+        let rate = |before, now: u64| now.saturating_sub(before) as f64 / seconds;
+        *lock(&self.rates) = Rates {
+            commands: rate(calls, self.commands.total_calls()),
+            bytes_in: rate(bytes_in, self.bytes_in.load(Relaxed)),
+            bytes_out: rate(bytes_out, self.bytes_out.load(Relaxed)),
+        };
     }
 
-    /// Sets the counters of the sections `Stats` and `Commandstats` of INFO to 0.
+    /// Sets the counters of the sections `Stats`, `Commandstats` and `Errorstats` of INFO to 0.
     pub(crate) fn reset(&self) {
         let totals = [
             &self.accepted,
@@ -167,6 +240,8 @@ impl Stats {
             &self.evicted,
             &self.bytes_in,
             &self.bytes_out,
+            &self.reads,
+            &self.writes,
             &self.protocol_errors,
             &self.auth_failures,
         ];
@@ -178,6 +253,7 @@ impl Stats {
         for counter in totals {
             counter.store(0, Relaxed);
         }
+        *lock(&self.errors) = Errors::default();
         lookups::reset();
     }
 }

@@ -77,9 +77,12 @@ pub enum ProtocolError {
     /// The number of arguments is malformed, or above [`Limits::max_args`].
     #[error("Protocol error: invalid multibulk length")]
     InvalidMultibulkLength,
-    /// The length of an argument is malformed, negative, or above [`Limits::max_arg_bytes`].
+    /// The length of an argument is malformed or negative.
     #[error("Protocol error: invalid bulk length")]
     InvalidBulkLength,
+    /// An argument is longer than this [`Limits::max_arg_bytes`].
+    #[error("Protocol error: invalid bulk length: an argument may have at most {0} bytes")]
+    TooLongArgument(usize),
     /// An argument begins with this byte instead of `$`.
     #[error("Protocol error: expected '$', got '{}'", printable(*.0))]
     ExpectedDollar(u8),
@@ -344,10 +347,10 @@ impl RequestParser {
             Length::Invalid => return Err(ProtocolError::InvalidBulkLength),
             Length::Complete(len, line_len) => (len, line_len),
         };
-        let len = usize::try_from(len)
-            .ok()
-            .filter(|len| *len <= self.limits.max_arg_bytes)
-            .ok_or(ProtocolError::InvalidBulkLength)?;
+        let len = usize::try_from(len).map_err(|_| ProtocolError::InvalidBulkLength)?;
+        if len > self.limits.max_arg_bytes {
+            return Err(ProtocolError::TooLongArgument(self.limits.max_arg_bytes));
+        }
         self.count_bytes(line_len.saturating_add(len).saturating_add(CRLF_BYTES))?;
 
         // Usually the content has arrived too, and a single split of the buffer takes both.

@@ -120,7 +120,8 @@ pub(crate) fn wrong_arity(name: &str) -> Reply {
     ))
 }
 
-pub(crate) fn unknown_command(args: &[Bytes]) -> Reply {
+/// Returns the error for the request `args`, whose command does not exist.
+pub fn unknown_command(args: &[Bytes]) -> Reply {
     let name = args.first().map_or(&b""[..], |name| &name[..]);
     let mut message = b"ERR unknown command '".to_vec();
     message.extend(quoted(name, MAX_QUOTED_BYTES));

@@ -17,14 +17,17 @@ use crate::{Command, CommandKind};
 /// than its name.
 const MAX_NAMES: usize = 1024;
 
-/// Executes COMMAND. [`Command::parse_for_client`] must have accepted `args`.
-pub fn describe(args: &[Bytes]) -> Reply {
+/// Executes COMMAND. [`Command::parse_for_client`] must have accepted `args`. Only a server that
+/// `is_sentinel` has the command SENTINEL.
+pub fn describe(args: &[Bytes], is_sentinel: bool) -> Reply {
+    let exists = |name: &str| is_sentinel || name != "SENTINEL";
+    let commands = || COMMANDS.iter().filter(|spec| exists(spec.name));
     let subcommand = args.get(1).map(|name| capitals(name));
     let rest = args.get(2..).unwrap_or_default();
 
     match subcommand.as_deref() {
-        Some("COUNT") => Reply::Integer(COMMANDS.len().try_into().unwrap_or(i64::MAX)),
-        Some("LIST") => list(rest),
+        Some("COUNT") => Reply::Integer(commands().count().try_into().unwrap_or(i64::MAX)),
+        Some("LIST") => list(rest, exists),
         Some("GETKEYS") => get_keys(rest, |_, _, key| key),
         Some("GETKEYSANDFLAGS") => get_keys(rest, |command, position, key| {
             let flags = acl::key_flags(command, position).iter();
@@ -34,20 +37,21 @@ pub fn describe(args: &[Bytes]) -> Reply {
         _ if rest.len() > MAX_NAMES => Reply::error(format!(
             "ERR too many names: ask for at most {MAX_NAMES} commands at a time"
         )),
-        Some("DOCS") => named_docs(rest),
-        _ if rest.is_empty() => Reply::Array(COMMANDS.iter().map(info).collect()),
+        Some("DOCS") => named_docs(rest, exists),
+        _ if rest.is_empty() => Reply::Array(commands().map(info).collect()),
         _ => Reply::Array(
             rest.iter()
-                .map(|name| find(name).map_or(Reply::Null, info))
+                .map(|name| find(name).filter(|spec| exists(spec.name)))
+                .map(|spec| spec.map_or(Reply::Null, info))
                 .collect(),
         ),
     }
 }
 
 /// `COMMAND DOCS [name ...]`: returns the documentation of these commands, or of all.
-fn named_docs(names: &[Bytes]) -> Reply {
+fn named_docs(names: &[Bytes], exists: impl Fn(&str) -> bool) -> Reply {
     let mut entries = Vec::new();
-    for command in SYNTAX.iter() {
+    for command in SYNTAX.iter().filter(|command| exists(command.name)) {
         let is_command = |name: &Bytes| name.eq_ignore_ascii_case(command.name.as_bytes());
         if names.is_empty() || names.iter().any(is_command) {
             entries.push((lowercase(command.name), docs(command)));
@@ -57,7 +61,7 @@ fn named_docs(names: &[Bytes]) -> Reply {
 }
 
 /// `COMMAND LIST [FILTERBY kind value]`: returns names of commands and subcommands.
-fn list(args: &[Bytes]) -> Reply {
+fn list(args: &[Bytes], exists: impl Fn(&str) -> bool) -> Reply {
     let (kind, value) = match args {
         [] => ("PATTERN".to_owned(), "*".to_owned()),
         [option, kind, value] if option.eq_ignore_ascii_case(b"FILTERBY") => {
@@ -68,6 +72,7 @@ fn list(args: &[Bytes]) -> Reply {
 
     let pattern = Pattern::new(value.as_bytes(), Case::Sensitive);
     let mut all = Vec::from_iter(acl::all_commands());
+    all.retain(|(_, spec, _)| exists(spec.name));
     match &kind[..] {
         "ACLCAT" => all.retain(|(_, spec, syntax)| acl::is_in(&value, spec, syntax)),
         "MODULE" => all.clear(),

@@ -168,8 +168,7 @@ impl User {
     /// Describes the first thing in `command` that this user may not do.
     pub(super) fn denied(&self, command: &Command<'_>) -> Option<String> {
         let subcommand = command.subcommand().ok().flatten();
-        if command.needs_login() && !self.may_run(command, subcommand) && !counts_databases(command)
-        {
+        if command.needs_login() && !self.may_run(command, subcommand) {
             return Some(format!(
                 "run the '{}' command",
                 full_name(command.spec, subcommand)
@@ -229,15 +228,6 @@ pub(crate) fn key_flags(command: &Command<'_>, position: usize) -> &'static [&'s
         WRITE => &["RW", "update"],
         _ => &["RW", "access", "update"],
     }
-}
-
-/// Returns true for `CONFIG GET databases`, which every user may send. The reply is a constant.
-/// Without it, a client that detects the kind of server sees only that CLUSTER works, and then
-/// refuses SELECT and commands across hash slots.
-fn counts_databases(command: &Command<'_>) -> bool {
-    command.name() == "CONFIG"
-        && matches!(command.args, [_, verb, name]
-            if verb.eq_ignore_ascii_case(b"GET") && name.eq_ignore_ascii_case(b"databases"))
 }
 
 /// Returns the access that `command` needs to its key number `position`.

@@ -95,6 +95,8 @@ pub struct Clients {
     pub(crate) password: Option<Reloading<Secret>>,
     pub(crate) stats: Arc<Stats>,
     pub(crate) started: Instant,
+    /// 40 random hexadecimal digits, by which clients notice a restart.
+    pub(crate) run_id: String,
     pub(crate) password_log: Mutex<LogLimit>,
     pub(crate) slow_log: Mutex<SlowLog>,
     pub(crate) monitors: Monitors,
@@ -140,6 +142,11 @@ impl Entry {
     }
 }
 
+/// Returns a random number that is not suitable as a secret.
+fn random() -> u64 {
+    RandomState::new().hash_one(())
+}
+
 impl Clients {
     pub(crate) fn new(
         options: ClientOptions,
@@ -162,6 +169,7 @@ impl Clients {
             last_closed: Notify::new(),
             next_id: AtomicU64::new(1),
             started: Instant::now(),
+            run_id: format!("{:016x}{:016x}{:08x}", random(), random(), random() as u32),
             password_log: Mutex::default(),
             slow_log: Mutex::default(),
             monitors: Monitors::default(),
@@ -224,6 +232,11 @@ impl Clients {
         &self.settings
     }
 
+    /// Returns true if the server answers as a Redis Cluster.
+    pub fn emulates_cluster(&self) -> bool {
+        self.options.emulate_cluster
+    }
+
     /// Returns the clients that wait in a blocking command.
     pub fn waiters(&self) -> &Waiters {
         &self.waiters
@@ -249,7 +262,7 @@ impl Clients {
     /// other servers. They stay exact as numbers of JavaScript, which have 53 bits.
     pub fn randomize_ids(&self) {
         // 52 random bits leave room for 2^52 connections.
-        let first = RandomState::new().hash_one(()) >> 12;
+        let first = random() >> 12;
         self.next_id.fetch_add(first, Ordering::Relaxed);
     }
 

@@ -153,6 +153,12 @@ impl Table {
         }
     }
 
+    /// Returns the number of channels or patterns of this kind with subscribers on this server.
+    pub(crate) fn count(&self, kind: SubscriptionKind) -> usize {
+        let audiences = self.audiences[kind as usize].values();
+        audiences.filter(|it| !it.clients.is_empty()).count()
+    }
+
     /// Returns each subscription on this server with the id of its connection.
     pub(crate) fn subscriptions(&self) -> impl Iterator<Item = (u64, SubscriptionKind, &Bytes)> {
         SubscriptionKind::ALL.into_iter().flat_map(|kind| {

@@ -240,6 +240,19 @@ impl Trackers {
         lock(&self.table).reads.len()
     }
 
+    /// Returns the number of keys that have a registration.
+    pub(crate) fn keys(&self) -> usize {
+        let table = lock(&self.table);
+        let mut keys = Vec::from_iter(table.reads.iter().map(|(key, _client)| key));
+        keys.dedup();
+        keys.len()
+    }
+
+    /// Returns the number of prefixes that clients in the mode BCAST follow.
+    pub(crate) fn prefixes(&self) -> usize {
+        lock(&self.table).prefixes.len()
+    }
+
     /// Stops the tracking of a connection.
     pub(crate) fn remove(&self, id: u64) {
         let mut table = lock(&self.table);

@@ -87,6 +87,11 @@ impl Waiters {
         lock(&self.lists).iter().filter_map(first).collect()
     }
 
+    /// Returns the number of keys that clients wait for.
+    pub(crate) fn key_count(&self) -> usize {
+        lock(&self.lists).len()
+    }
+
     /// Wakes the clients of all keys, because the backend does not know which keys have changed.
     pub(crate) fn wake_all(&self) {
         for list in lock(&self.lists).values_mut().flatten() {

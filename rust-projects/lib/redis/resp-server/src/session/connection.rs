@@ -17,6 +17,8 @@ const NO_PASSWORD_CONFIGURED: &str = "ERR AUTH <password> called without any pas
 const HELLO_NEEDS_AUTH: &str = "NOAUTH HELLO must be called with the client already authenticated, otherwise the \
      HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol \
      version at the same time";
+/// Client libraries recognise a standalone server by this text.
+const CLUSTER_DISABLED: &str = "ERR This instance has cluster support disabled";
 /// Maximum length of a client's name, in bytes; Redis has no limit.
 const MAX_NAME_BYTES: usize = 1024;
 /// Number of arguments of INFO after which further ones are ignored. There are far fewer sections.
@@ -28,6 +30,10 @@ const MAX_CONFIG_PATTERN_BYTES: usize = 4096;
 impl Session {
     /// Executes the command of [`Admitted::Connection`], or such a command of a transaction.
     pub(crate) fn execute(&mut self, command: &Command<'_>, host: &dyn ServerInfo) -> Reply {
+        let options = &host.clients().options;
+        if command.name() == "CLUSTER" && !options.emulate_cluster {
+            return Reply::error(CLUSTER_DISABLED);
+        }
         if let Some(help) = command.help() {
             return help;
         }
@@ -49,7 +55,7 @@ impl Session {
                 Ok(topology) => topology.execute(command),
                 Err(reply) => reply,
             },
-            "COMMAND" => commands::describe(args),
+            "COMMAND" => commands::describe(args, options.is_sentinel),
             "CONFIG" => self.config(args, host),
             "HELLO" => self.hello(args, host),
             "INFO" => info(args, host),
@@ -164,17 +170,17 @@ impl Session {
             self.name = Bytes::copy_from_slice(name);
         }
         self.protocol = protocol;
-        self.greeting()
+        self.greeting(host.clients().options.mode())
     }
 
-    fn greeting(&self) -> Reply {
+    fn greeting(&self, mode: &'static str) -> Reply {
         let fields = [
             // Clients identify the kind of server by this field, so it must be `redis`.
             ("server", Reply::bulk("redis")),
             ("version", Reply::bulk(REDIS_VERSION)),
             ("proto", Reply::Integer(self.protocol.number().into())),
             ("id", Reply::Integer(self.id_number())),
-            ("mode", Reply::bulk("standalone")),
+            ("mode", Reply::bulk(mode)),
             ("role", Reply::bulk("master")),
             ("modules", Reply::Array(Vec::new())),
         ];

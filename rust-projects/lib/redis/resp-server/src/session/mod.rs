@@ -31,6 +31,7 @@ mod tracking;
 mod transaction;
 
 use bytes::Bytes;
+use commands::arguments::unknown_command;
 use commands::{Command, CommandKind};
 use resp::Reply;
 
@@ -114,6 +115,11 @@ impl Session {
     /// Parses a request, and refuses it if the client is not allowed to send it now.
     #[inline]
     fn check<'a>(&self, args: &'a [Bytes], host: &dyn ServerInfo) -> Result<Command<'a>, Reply> {
+        let is_sentinel_command = |name: &Bytes| name.eq_ignore_ascii_case(b"SENTINEL");
+        if args.first().is_some_and(is_sentinel_command) && !host.clients().options.is_sentinel {
+            return Err(unknown_command(args));
+        }
+
         let command = Command::parse_for_client(args)?;
         self.check_access(&command, host.clients().requires_password())?;
 

@@ -1,9 +1,9 @@
 //! ROLE, SENTINEL and CLUSTER: the commands with which a client library finds another server after
 //! a failure.
 //!
-//! For a client of Redis Sentinel, every server is a sentinel. For a client of Redis Cluster, the
-//! servers are one shard with all slots. For both, the leader is the master. No server redirects a
-//! request, because every server accepts every command.
+//! For a client of Redis Sentinel, every node is a sentinel. With `--emulate-cluster`, the servers
+//! are also a Redis Cluster of one shard with all slots. For both, the leader is the master. No
+//! server redirects a request, because every server accepts every command.
 
 use std::iter;
 use std::net::SocketAddr;
@@ -47,11 +47,10 @@ pub struct Topology {
 }
 
 impl Topology {
-    /// Returns the topology of a server without replicas. It has the default name of a cluster, so
-    /// an application can use the same configuration for a single server and a cluster.
+    /// Returns the topology of a server without replicas.
     pub fn single(addr: SocketAddr) -> Self {
         Self {
-            name: "keyproof".to_owned(),
+            name: String::new(),
             own_id: 1,
             epoch: 0,
             offset: 0,
@@ -248,4 +247,40 @@ fn redis_id(node: u64) -> String {
 
 fn bulk(value: &impl ToString) -> Reply {
     Reply::bulk(value.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn ask(request: &str) -> Reply {
+        let topology = Topology {
+            name: "shop".to_owned(),
+            ..Topology::single(([10, 0, 0, 1], 4000).into())
+        };
+        let args = Vec::from_iter(request.split(' ').map(|word| Bytes::from(word.to_owned())));
+        topology.execute(&Command::parse(&args).unwrap())
+    }
+
+    #[test]
+    fn sentinel_names_the_master_only_for_the_right_name() {
+        let address = ["10.0.0.1", "4000"].map(Reply::bulk);
+        assert_eq!(
+            ask("SENTINEL get-master-addr-by-name shop"),
+            Reply::Array(address.into())
+        );
+        assert_eq!(
+            ask("SENTINEL MASTER mymaster"),
+            Reply::error("ERR No such master with that name: use the name 'shop'")
+        );
+    }
+
+    #[test]
+    fn single_server_owns_all_slots() {
+        let line = "10.0.0.1:4000@0 myself,master - 0 0 0 connected 0-16383";
+        assert_eq!(
+            ask("CLUSTER NODES"),
+            Reply::text(format!("{:040} {line}\n", 1))
+        );
+    }
 }

@@ -265,19 +265,3 @@ fn user_that_deletes_itself_stays_until_its_reply() {
     assert!(connection.closes_after_reply.load(Ordering::Relaxed));
     assert!(!connection.is_closing());
 }
-
-#[test]
-fn every_user_may_read_only_the_number_of_databases() {
-    let mut client = Client::new(&Store::new(), 1);
-    client.send("ACL SETUSER app on nopass +@all -@dangerous");
-    assert_eq!(
-        client.send("ACL DRYRUN app CONFIG GET databases"),
-        Reply::OK
-    );
-    for request in ["GET databases port", "GET *", "SET databases 1"] {
-        assert_ne!(
-            client.send(&format!("ACL DRYRUN app CONFIG {request}")),
-            Reply::OK
-        );
-    }
-}

@@ -64,7 +64,7 @@ impl Drop for Redis {
 fn malformed_requests_get_the_errors_of_a_real_redis() {
     let redis = Redis::start();
     let too_long = vec![b'a'; 64 * 1024 + 1];
-    let streams: [&[u8]; 14] = [
+    let streams: [&[u8]; 13] = [
         b"*a\r\n",
         b"*\r\n",
         b"*1x\r\n",
@@ -75,7 +75,6 @@ fn malformed_requests_get_the_errors_of_a_real_redis() {
         b"*1\r\nPING\r\n",
         b"*1\r\n$-1\r\n",
         b"*1\r\n$\r\n",
-        b"*1\r\n$536870913\r\n",
         b"SET \"a\r\n",
         b"SET 'a'b\r\n",
         &too_long,

@@ -110,7 +110,10 @@ fn malformed_requests_are_refused_with_the_text_of_redis() {
         (b"*1\r\n$-1\r\n", "invalid bulk length"),
         (b"*1\r\n$\r\n", "invalid bulk length"),
         (b"*1\r\n$4a\r\n", "invalid bulk length"),
-        (b"*1\r\n$536870913\r\n", "invalid bulk length"),
+        (
+            b"*1\r\n$536870913\r\n",
+            "invalid bulk length: an argument may have at most 536870912 bytes",
+        ),
         (b"*1\r\n$1\r\nabc", "expected CRLF after bulk"),
         (b"SET \"a\r\n", "unbalanced quotes in request"),
         (b"SET 'a'b\r\n", "unbalanced quotes in request"),
@@ -172,7 +175,7 @@ fn requests_up_to_each_limit_are_accepted() {
     assert_eq!(parse(b"*3\r\n"), Err(ProtocolError::InvalidMultibulkLength));
     assert_eq!(
         parse(b"*1\r\n$4\r\n"),
-        Err(ProtocolError::InvalidBulkLength)
+        Err(ProtocolError::TooLongArgument(3))
     );
     assert_eq!(parse(b"a b\r\nab cd\n"), Ok(2));
     assert_eq!(parse(b"ab cde\n"), Err(ProtocolError::TooBigInline));
@@ -204,7 +207,10 @@ fn request_limits_can_be_raised_after_authentication() {
     buf.extend_from_slice(&large);
     assert!(parser.parse(&mut buf).unwrap().is_some());
     let unauthenticated = parse_pieces([large.as_slice()], Limits::UNAUTHENTICATED);
-    assert_eq!(unauthenticated, Err(ProtocolError::InvalidBulkLength));
+    assert_eq!(
+        unauthenticated,
+        Err(ProtocolError::TooLongArgument(16 << 10))
+    );
 }
 
 #[test]

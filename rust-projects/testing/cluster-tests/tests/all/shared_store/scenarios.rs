@@ -237,24 +237,15 @@ impl<'a> Player<'a> {
         let is_right = match about {
             Some((_, part)) => reply.contains(part),
             None if request.eq_ignore_ascii_case("CLIENT ID") => reply[..3] == expected[..3],
-            None => without_id(&reply) == without_id(&self.with_own_settings(request, expected)),
+            None => without_id(&reply) == without_id(&with_own_settings(expected)),
         };
         (!is_right).then_some(reply)
     }
+}
 
-    /// Replaces the address and the setting `appendonly` of the scenarios' fake server
-    /// by those of the real one.
-    fn with_own_settings(&mut self, request: &str, expected: &str) -> String {
-        let expected =
-            expected.replace("\"appendonly\"\n    \"no\"", "\"appendonly\"\n    \"yes\"");
-        if request.starts_with("CLUSTER") || request.starts_with("SENTINEL") {
-            expected
-                .replace("4000", &self.port().to_string())
-                .replace("10.0.0.1", "127.0.0.1")
-        } else {
-            expected
-        }
-    }
+/// Replaces the setting `appendonly` of the scenarios' fake server by that of the real one.
+fn with_own_settings(expected: &str) -> String {
+    expected.replace("\"appendonly\"\n    \"no\"", "\"appendonly\"\n    \"yes\"")
 }
 
 /// Removes the id of the connection from a reply to HELLO.
