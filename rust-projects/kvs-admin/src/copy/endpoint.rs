@@ -6,6 +6,7 @@ use std::str::FromStr;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use bytes::Bytes;
+use commands::acl::DEFAULT_USER;
 use commands::clock::StoreTime;
 use commands::glob::{Case, Pattern};
 use commands::rdb;
@@ -19,6 +20,7 @@ use storage::{Engine, Identity, Limits, Reader};
 use storage_tikv::{CachedView, Location, TikvEngine, Timestamp, View};
 
 use super::json_file::{JsonReader, STANDARD_STREAM};
+use super::losses::{Loss, Losses, SizeLimits};
 use super::parts::Request;
 use super::reply;
 use super::server::{Server, Take, database, require_success};
@@ -145,6 +147,15 @@ impl Endpoint {
     }
 }
 
+/// The pairs of the source that a copy takes.
+#[derive(Clone, Copy)]
+pub(super) struct Selection<'a> {
+    /// The glob pattern for the keys.
+    pub(super) pattern: &'a [u8],
+    /// Larger pairs count as losses.
+    pub(super) limits: SizeLimits,
+}
+
 /// A source or target that is ready to be read or written.
 pub(super) enum OpenEndpoint {
     Server(Server),
@@ -263,9 +274,55 @@ impl OpenEndpoint {
         }
     }
 
+    /// Returns the sizes that this target accepts.
+    pub(super) fn size_limits(&mut self) -> Result<SizeLimits, Failure> {
+        match self {
+            Self::Server(server) => server.size_limits(),
+            Self::Directory(engine, ..) => Ok(SizeLimits::of_engine(engine.limits())),
+            Self::Cluster(engine, ..) => Ok(SizeLimits::of_engine(engine.limits())),
+            Self::Rdb(_) | Self::Json(_) => Ok(SizeLimits::NONE),
+        }
+    }
+
+    /// Returns the names of the ACL users other than `default`; `None` if the server does not tell.
+    pub(super) fn users(&mut self) -> Result<Option<Vec<Bytes>>, Failure> {
+        let reply = match self {
+            Self::Rdb(_) | Self::Json(_) => return Ok(Some(Vec::new())),
+            Self::Server(server) => server.list_users()?,
+            store => store
+                .execute(&[vec!["ACL".into(), "USERS".into()]])?
+                .remove(0),
+        };
+
+        let names = reply::strings(&reply).ok();
+        Ok(
+            names
+                .map(|names| Vec::from_iter(names.into_iter().filter(|name| name != DEFAULT_USER))),
+        )
+    }
+
+    /// Works like [`Self::read`], for the pairs of `selection`.
+    pub(super) fn read_source(
+        &mut self,
+        selection: Selection<'_>,
+        take: Take<'_>,
+    ) -> Result<Losses, Failure> {
+        let mut too_large = Losses::default();
+        let mut losses = self.read_matching(selection.pattern, &mut |pair| {
+            if selection.limits.allow(&pair) {
+                return take(pair);
+            }
+            too_large.add_key(Loss::TooLarge, pair.database.number().into(), pair.key);
+            Ok(())
+        })?;
+
+        losses.merge(too_large);
+        Ok(losses)
+    }
+
     /// Works like [`Self::read`], for the pairs that match `pattern`. Fails if this endpoint
     /// contains an unfinished copy, even if the marker does not match.
-    pub(super) fn read_source(&mut self, pattern: &[u8], take: Take<'_>) -> Result<(), Failure> {
+    fn read_matching(&mut self, pattern: &[u8], take: Take<'_>) -> Result<Losses, Failure> {
         let unfinished = || {
             Failure::Copy("the source contains an unfinished copy: finish that one first".into())
         };
@@ -279,7 +336,7 @@ impl OpenEndpoint {
         }
 
         let glob = Pattern::new(pattern, Case::Sensitive);
-        self.read(&mut |pair| {
+        let mut losses = self.read(&mut |pair| {
             if pair.database == Database::default() && pair.key == MARKER_KEY {
                 return Err(unfinished());
             }
@@ -287,7 +344,10 @@ impl OpenEndpoint {
                 take(pair)?;
             }
             Ok(())
-        })
+        })?;
+
+        losses.retain_keys(|key| glob.matches(key));
+        Ok(losses)
     }
 
     /// Returns whether this source, which has no marker, is `target` under another address. Writes
@@ -309,11 +369,11 @@ impl OpenEndpoint {
     }
 
     /// Passes the pairs that have not expired to `take`, in any order. A key can come more than
-    /// once.
-    pub(super) fn read(&mut self, take: Take<'_>) -> Result<(), Failure> {
-        match self {
-            Self::Server(server) => server.read(ALL_KEYS, take),
-            Self::Rdb(path) => read_rdb(path, take),
+    /// once. Returns what these pairs lack.
+    pub(super) fn read(&mut self, take: Take<'_>) -> Result<Losses, Failure> {
+        let read = match self {
+            Self::Server(server) => return server.read(ALL_KEYS, take),
+            Self::Rdb(path) => return read_rdb(path, take),
             Self::Json(reader) => read_json(reader, take),
             Self::Directory(engine, _, dir) => {
                 let now = StoreTime::load(engine)?.resume(wall_ms());
@@ -335,7 +395,8 @@ impl OpenEndpoint {
                     take(pair)
                 })
             }
-        }
+        };
+        read.map(|()| Losses::default())
     }
 
     /// Returns the code of each library of stored functions.
@@ -403,12 +464,8 @@ fn execute(
     };
 
     let limits = engine.limits();
-    // A long string is stored in chunks, so the engine's limit on values does not apply.
-    // It may fill seven eighths of a batch, as in `kvs-server --store`.
     let limits = Limits {
-        value_bytes: limits
-            .value_bytes
-            .max(limits.batch_bytes / 8 * 7 + keyspace::VALUE_OVERHEAD_BYTES),
+        value_bytes: SizeLimits::of_engine(limits).string_bytes + keyspace::VALUE_OVERHEAD_BYTES,
         ..limits
     };
     let budget = Budget {
@@ -464,22 +521,44 @@ fn open_rdb(path: &Path) -> Result<rdb::File<std::fs::File>, Failure> {
     })
 }
 
-fn read_rdb(path: &Path, take: Take<'_>) -> Result<(), Failure> {
+fn read_rdb(path: &Path, take: Take<'_>) -> Result<Losses, Failure> {
     let failure = |error| Failure::Rdb(path.to_owned(), error);
     let mut file = open_rdb(path)?;
+    let mut losses = Losses::default();
     let now_ms = wall_ms();
 
-    while let Some(record) = file.read().map_err(failure)? {
-        if record.expires_at_ms.is_none_or(|at| at >= now_ms) {
-            take(Pair {
-                database: database(record.database, &path.display())?,
-                key: record.key,
-                value: record.value,
-                expires_at_ms: record.expires_at_ms,
-            })?;
+    while let Some(mut record) = file.read().map_err(failure)? {
+        let expiries = &record.field_expiries;
+        if let rdb::Value::Hash(fields) = &mut record.value {
+            fields.retain(|name, _| expiries.get(name).is_none_or(|&at| at >= now_ms));
         }
+        if record.expires_at_ms.is_some_and(|at| at < now_ms) || record.value.is_void() {
+            continue;
+        }
+
+        let Some(database) = database(record.database) else {
+            losses.add_key(Loss::HighDatabase, record.database, record.key);
+            continue;
+        };
+        if expiries.values().any(|&at| at >= now_ms) {
+            losses.add_key(Loss::FieldTtls, record.database, record.key.clone());
+        }
+        take(Pair {
+            database,
+            key: record.key,
+            value: record.value,
+            expires_at_ms: record.expires_at_ms,
+        })?;
     }
-    Ok(())
+
+    let modules = file.into_module_data();
+    for (database, key) in modules.keys {
+        losses.add_key(Loss::UnsupportedType, database, key);
+    }
+    for name in modules.auxiliary {
+        losses.add(Loss::ModuleData, name.into());
+    }
+    Ok(losses)
 }
 
 #[cfg(test)]

@@ -8,7 +8,8 @@ use commands::rdb::Value;
 use commands::{Database, Pair};
 use serde::Serialize;
 
-use super::endpoint::{MARKER_KEY, OpenEndpoint};
+use super::endpoint::{MARKER_KEY, OpenEndpoint, Selection};
+use super::losses::Losses;
 use crate::failure::Failure;
 use crate::progress::Progress;
 
@@ -49,16 +50,19 @@ pub(super) struct Range {
 }
 
 impl Inventory {
-    /// Reads the keys of `source` that match `pattern`.
-    pub(super) fn read(source: &mut OpenEndpoint, pattern: &[u8]) -> Result<Self, Failure> {
+    /// Reads the selected keys of `source`. Also returns what a copy of them would lack.
+    pub(super) fn read(
+        source: &mut OpenEndpoint,
+        selection: Selection<'_>,
+    ) -> Result<(Self, Losses), Failure> {
         let mut keys = BTreeMap::new();
-        source.read_source(
-            pattern,
+        let losses = source.read_source(
+            selection,
             &mut summariser("read:", |name, summary| {
                 keys.insert(name, summary);
             }),
         )?;
-        Ok(Self { keys })
+        Ok((Self { keys }, losses))
     }
 
     pub(super) fn key_count(&self) -> u64 {
@@ -93,6 +97,16 @@ impl Inventory {
 
         self.keys.remove(&marker());
         Ok(())
+    }
+
+    /// Leaves the hashes with expiring fields out of the comparison, because they change by
+    /// themselves.
+    pub(super) fn forget_expiring_hashes(&mut self, losses: &Losses) {
+        for (number, key) in losses.expiring_hashes() {
+            if let Some(database) = super::server::database(number) {
+                self.keys.remove(&(database, key[..].into()));
+            }
+        }
     }
 
     /// Returns the checksums of the keys in sorted order. Fails at the first key that differs,

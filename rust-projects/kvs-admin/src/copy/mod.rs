@@ -1,9 +1,10 @@
 //! `kvs-admin copy`: copies the keys and stored functions of Redis clients from an RDB file, or
 //! between data directories, running servers, TiKV clusters and JSON lines.
 //!
-//! The command first reads the whole source, so it finds damage before it writes anything. It then
-//! reads the source again and writes the keys, and finally compares the target with the source. A
-//! key in the target marks an unfinished copy. The next run skips the keys that are already equal.
+//! The command first reads the whole source, so it finds damage and [`Losses`] before it writes
+//! anything. It then reads the source again and writes the keys, and finally compares the target
+//! with the source. A key in the target marks an unfinished copy. The next run skips the keys that
+//! are already equal.
 //!
 //! Two kinds of copies are neither marked as unfinished nor compared, because clients may write
 //! meanwhile: one with `--replace`, and an export to JSON lines.
@@ -12,6 +13,7 @@ mod endpoint;
 mod inventory;
 mod json;
 mod json_file;
+mod losses;
 mod pages;
 mod parts;
 mod reply;
@@ -30,9 +32,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::failure::Failure;
 use crate::progress::Progress;
-use endpoint::{ALL_KEYS, Endpoint, MARKER_KEY, OpenEndpoint};
+use endpoint::{ALL_KEYS, Endpoint, MARKER_KEY, OpenEndpoint, Selection};
 use inventory::{CLOCK_TOLERANCE, Inventory, Range};
 use json_file::{FAILURE_LINE, STANDARD_STREAM};
+use losses::{Loss, Losses, SizeLimits};
 use parts::{PART_WEIGHT, Request, parts};
 
 const SAME_ENDPOINT: &str = "--from and --to are the same endpoint: choose another target";
@@ -48,6 +51,7 @@ Endpoints:
   -                           JSON lines on standard input or output
   FILE.rdb                    RDB file of Redis or Valkey; only as the source
 
+Before it writes, the command lists what it cannot carry over, and asks whether to go on.
 After an interruption, run the same command again.
 
 Examples:
@@ -74,6 +78,10 @@ pub(crate) struct Options {
     /// of a set
     #[arg(long = "match", value_name = "PATTERN")]
     pattern: Option<OsString>,
+    /// Go on without what the copy cannot carry over, such as ACL users and the TTLs of hash
+    /// fields
+    #[arg(long)]
+    accept_losses: bool,
     /// Snapshot timestamp for a tikv:// source [default: the start of the copy]
     #[arg(long, value_name = "TS")]
     at: Option<u64>,
@@ -114,10 +122,12 @@ impl Options {
         matches!(&self.to, Endpoint::Json(path) if path == STANDARD_STREAM)
     }
 
-    fn pattern(&self) -> &[u8] {
-        self.pattern
-            .as_ref()
-            .map_or(ALL_KEYS, |pattern| pattern.as_encoded_bytes())
+    fn selection(&self, limits: SizeLimits) -> Selection<'_> {
+        let pattern = self.pattern.as_ref();
+        Selection {
+            pattern: pattern.map_or(ALL_KEYS, |pattern| pattern.as_encoded_bytes()),
+            limits,
+        }
     }
 
     fn open_target(&self) -> Result<OpenEndpoint, Failure> {
@@ -153,6 +163,7 @@ pub(crate) struct Report {
     bytes: u64,
     /// Number of libraries of stored functions.
     libraries: usize,
+    losses: Losses,
     ranges: Vec<Range>,
 }
 
@@ -163,16 +174,19 @@ impl fmt::Display for Report {
         } else {
             "finished"
         };
-        let comparison = if self.was_compared {
-            "; source and target are equal"
-        } else {
-            ""
+        let comparison = match (self.was_compared, self.losses.is_empty()) {
+            (true, true) => "; source and target are equal",
+            (true, false) => "; source and target are equal apart from the losses",
+            (false, _) => "",
         };
         writeln!(f, "{action} the copy{comparison}")?;
         writeln!(f, "keys: {}, bytes: {}", self.keys, self.bytes)?;
 
         if self.libraries > 0 {
             writeln!(f, "libraries of functions: {}", self.libraries)?;
+        }
+        if !self.losses.is_empty() {
+            write!(f, "not carried over:\n{}", self.losses)?;
         }
         if let Some(at) = self.at {
             writeln!(f, "timestamp of the source: {at}")?;
@@ -213,19 +227,25 @@ fn export(options: &Options, path: &Path) -> Result<Report, Failure> {
 
     json_file::write(path, |out| {
         let mut progress = Progress::new("copy:");
-        let read = source.read_source(options.pattern(), &mut |pair| {
+        let read = source.read_source(options.selection(SizeLimits::NONE), &mut |pair| {
             let line = json::line(&pair) + "\n";
             report.keys += 1;
             report.bytes += line.len() as u64;
             progress.show_bytes(report.bytes);
             out.write_all(line.as_bytes()).map_err(Failure::Output)
         });
+        let read = read.and_then(|losses| {
+            if losses.is_empty() || options.accept_losses {
+                return Ok(losses);
+            }
+            Err(losses.refusal("The export was not completed"))
+        });
 
         // The reader of a pipe must not take the first pairs for the whole source.
         if read.is_err() && report.keys > 0 {
             let _ = writeln!(out, "{FAILURE_LINE}");
         }
-        read?;
+        report.losses = read?;
 
         if report.keys == 0 {
             return Err(no_keys(&options.from));
@@ -246,7 +266,6 @@ fn copy_to_store(options: &Options) -> Result<Report, Failure> {
     options.to.refuse_node_directory()?;
 
     let from = options.from.identity();
-    let pattern = options.pattern();
     let mut source = OpenEndpoint::source(&options.from, &options.credentials)?;
 
     // A new directory is created only after all checks.
@@ -258,14 +277,28 @@ fn copy_to_store(options: &Options) -> Result<Report, Failure> {
     }
     check_clocks(&mut source, target.as_mut())?;
 
-    // Read the whole source, to find damage before the first write.
+    let selection = options.selection(match &mut target {
+        Some(target) => target.size_limits()?,
+        None => SizeLimits::of_engine(storage::Limits::default()),
+    });
+
+    // Read the whole source, to find damage and losses before the first write.
     let was_resumed = unfinished.is_some();
     let at = source.freeze(unfinished.map_or(options.at, |marker| marker.at))?;
-    let mut inventory = Inventory::read(&mut source, pattern)?;
+    let (mut inventory, mut losses) = Inventory::read(&mut source, selection)?;
     let libraries = match options.pattern {
         Some(_) => Vec::new(),
-        None => source.libraries()?,
+        None => {
+            add_users(&mut source, target.as_mut(), &mut losses)?;
+            source.libraries()?
+        }
     };
+
+    let accepts_losses = options.accept_losses || !losses.is_empty() && losses.ask();
+    if !accepts_losses && !losses.is_empty() {
+        source.close()?;
+        return Err(losses.refusal("Nothing was written"));
+    }
     if !was_resumed && inventory.key_count() == 0 && libraries.is_empty() {
         source.close()?;
         return Err(no_keys(&options.from));
@@ -285,7 +318,17 @@ fn copy_to_store(options: &Options) -> Result<Report, Failure> {
         target.execute(&[vec!["SET".into(), MARKER_KEY.into(), marker.into()]])?;
     }
     load_missing(&libraries, &mut target)?;
-    write_missing(&mut source, &mut target, &inventory, pattern)?;
+
+    // A running server may have changed since the first read.
+    losses.merge(write_missing(
+        &mut source,
+        &mut target,
+        &inventory,
+        selection,
+    )?);
+    if !accepts_losses && !losses.is_empty() {
+        return Err(losses.refusal("A client has added them during the copy"));
+    }
 
     let mut report = Report {
         at,
@@ -293,10 +336,17 @@ fn copy_to_store(options: &Options) -> Result<Report, Failure> {
         keys: inventory.key_count(),
         bytes: inventory.bytes(),
         libraries: libraries.len(),
+        losses,
         ..Report::default()
     };
     if !options.replace {
-        report.ranges = compare(&mut source, &mut target, inventory, pattern)?;
+        report.ranges = compare(
+            &mut source,
+            &mut target,
+            inventory,
+            selection,
+            &report.losses,
+        )?;
         report.was_compared = true;
         target.execute(&[vec!["DEL".into(), MARKER_KEY.into()]])?;
     }
@@ -306,6 +356,27 @@ fn copy_to_store(options: &Options) -> Result<Report, Failure> {
     let _ = source.close();
     target.close()?;
     Ok(report)
+}
+
+/// Adds the ACL users of `source` to `losses`, unless `target` has users with these names.
+fn add_users(
+    source: &mut OpenEndpoint,
+    target: Option<&mut OpenEndpoint>,
+    losses: &mut Losses,
+) -> Result<(), Failure> {
+    let Some(users) = source.users()? else {
+        command_line::print_to_stderr(
+            "kvs-admin: the source does not list its ACL users; if it has any, they are not copied",
+        );
+        return Ok(());
+    };
+
+    let existing = target.map(OpenEndpoint::users).transpose()?.flatten();
+    let existing = existing.unwrap_or_default();
+    for name in users.into_iter().filter(|name| !existing.contains(name)) {
+        losses.add(Loss::Users, name);
+    }
+    Ok(())
 }
 
 fn no_keys(source: &Endpoint) -> Failure {
@@ -338,7 +409,10 @@ fn check_target(target: &mut OpenEndpoint, options: &Options) -> Result<Option<M
         let refusal =
             format!("{to} already contains keys: choose an empty target, or pass --replace");
         // The first key ends the read with this error, so only an empty target passes.
-        target.read(&mut |_| Err(Failure::Copy(refusal.clone())))?;
+        let unreadable = target.read(&mut |_| Err(Failure::Copy(refusal.clone())))?;
+        if !unreadable.is_empty() {
+            return Err(Failure::Copy(refusal));
+        }
     }
     Ok(None)
 }
@@ -348,15 +422,17 @@ fn compare(
     source: &mut OpenEndpoint,
     target: &mut OpenEndpoint,
     mut inventory: Inventory,
-    pattern: &[u8],
+    selection: Selection<'_>,
+    losses: &Losses,
 ) -> Result<Vec<Range>, Failure> {
     // Only a server can have changed since `inventory` was read.
     if matches!(source, OpenEndpoint::Server(_)) {
         drop(inventory);
-        inventory = Inventory::read(source, pattern)?;
+        (inventory, _) = Inventory::read(source, selection)?;
     }
 
     inventory.look_up_in(target)?;
+    inventory.forget_expiring_hashes(losses);
     inventory.into_ranges(source.now_ms()?)
 }
 
@@ -399,19 +475,19 @@ fn load_missing(libraries: &[Bytes], target: &mut OpenEndpoint) -> Result<(), Fa
     Ok(())
 }
 
-/// Writes the keys that the target does not have yet.
+/// Writes the keys that the target does not have yet. Returns what they lack.
 fn write_missing(
     source: &mut OpenEndpoint,
     target: &mut OpenEndpoint,
     inventory: &Inventory,
-    pattern: &[u8],
-) -> Result<(), Failure> {
+    selection: Selection<'_>,
+) -> Result<Losses, Failure> {
     let mut batch = Batch::default();
     let mut progress = Progress::new("copy:");
     let mut done = 0;
     let total = inventory.bytes();
 
-    source.read_source(pattern, &mut |pair| {
+    let losses = source.read_source(selection, &mut |pair| {
         let summary = inventory.get(&pair);
         if !summary.is_some_and(|summary| summary.is_in_target) {
             batch.add(&pair, target)?;
@@ -421,7 +497,8 @@ fn write_missing(
         Ok(())
     })?;
 
-    batch.write(target)
+    batch.write(target)?;
+    Ok(losses)
 }
 
 /// The requests of the next transaction.

@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use commands::rdb;
 use commands::rdb::{Group, PendingEntry, Stream, StreamId, Value};
 use resp::Reply;
 use resp_server::connect::Connection;
@@ -20,6 +19,8 @@ const PAGE_ELEMENTS: usize = 1024;
 const PAGE_BYTES: usize = 4 << 20;
 /// The reply of PEXPIRETIME for a key that does not exist.
 const NO_SUCH_KEY: i64 = -2;
+/// The reply of HPTTL for a field that never expires.
+const NO_TTL: i64 = -1;
 
 /// Reads `key` in the selected database. Returns `None` if it does not exist.
 pub(super) fn read(connection: &mut Connection, key: &Bytes) -> Result<Option<Content>> {
@@ -45,6 +46,11 @@ pub(super) fn read(connection: &mut Connection, key: &Bytes) -> Result<Option<Co
         other => return Err(Error::from_reply(other)),
     };
 
+    let has_field_ttls = match &value {
+        Value::Hash(fields) => pages.has_field_ttls(fields)?,
+        _ => false,
+    };
+
     Ok(match pages.call("PEXPIRETIME", &[])? {
         // The key has expired or was deleted meanwhile.
         Reply::Integer(NO_SUCH_KEY) => None,
@@ -52,6 +58,7 @@ pub(super) fn read(connection: &mut Connection, key: &Bytes) -> Result<Option<Co
         at => Some(Content {
             value,
             expires_at_ms: optional_number(&at)?,
+            has_field_ttls,
         }),
     })
 }
@@ -108,23 +115,28 @@ impl Pages<'_> {
         }
     }
 
-    /// Reads a hash. Fails if a field has its own expiry, which the copy would silently drop.
     fn hash(&mut self) -> Result<BTreeMap<Bytes, Bytes>> {
-        let fields: BTreeMap<_, _> = self.scan("HSCAN", |[field, value]| {
+        self.scan("HSCAN", |[field, value]| {
             Ok((string(field)?, string(value)?))
-        })?;
+        })
+    }
 
+    /// Returns true if one of the hash's `fields` has its own TTL, or has expired meanwhile.
+    fn has_field_ttls(&mut self, fields: &BTreeMap<Bytes, Bytes>) -> Result<bool> {
         for names in Vec::from_iter(fields.keys().cloned()).chunks(self.count) {
             let args = [&["FIELDS".into(), text(names.len())], names].concat();
-            // A server without this feature rejects the command.
-            let Reply::Array(ttls) = self.call("HPTTL", &args)? else {
+            let ttls = self.call("HPTTL", &args)?;
+            if matches!(&ttls, Reply::Error(text) if text.starts_with("ERR unknown command")) {
                 break;
-            };
-            if ttls.iter().any(|ttl| matches!(ttl, Reply::Integer(0..))) {
-                return Err(rdb::Error::Unsupported("hash fields with their own expiry").into());
+            }
+            if items(&ttls)?
+                .iter()
+                .any(|ttl| *ttl != Reply::Integer(NO_TTL))
+            {
+                return Ok(true);
             }
         }
-        Ok(fields)
+        Ok(false)
     }
 
     /// Reads a collection whose elements are `N` items of a reply.

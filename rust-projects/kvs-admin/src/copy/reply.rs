@@ -48,6 +48,8 @@ impl From<Error> for Failure {
 pub(super) struct Content {
     pub(super) value: Value,
     pub(super) expires_at_ms: Option<u64>,
+    /// True for a hash whose fields have their own TTLs, which `value` lacks.
+    pub(super) has_field_ttls: bool,
 }
 
 pub(super) fn items(reply: &Reply) -> Result<&[Reply]> {

@@ -11,10 +11,11 @@ use commands::{Database, Pair};
 use resp::{ClientError, Reply};
 use resp_server::connect::{Connection, Credentials, connect, requires_tls};
 
+use super::losses::{Loss, Losses, SizeLimits};
 use super::pages;
 use super::parts::Request;
 use super::reply::{
-    Content, Error, Result, items, optional_number, string, strings, time_ms, tuple,
+    Content, Error, Result, items, optional_number, parse, string, strings, time_ms, tuple,
 };
 use crate::failure::Failure;
 
@@ -34,14 +35,17 @@ pub(super) type Take<'a> = &'a mut dyn FnMut(Pair) -> Result<(), Failure>;
 pub(super) struct Server {
     addr: String,
     connection: Connection,
+    /// The numbers of the databases above 15 that have keys.
+    high_databases: Vec<u64>,
 }
 
 impl Server {
-    /// Connects and logs in. Refuses a server that has keys in a database above 15.
+    /// Connects and logs in.
     pub(super) fn connect(addr: &str, credentials: &Credentials) -> Result<Self, Failure> {
         let mut server = Self {
             addr: addr.to_owned(),
             connection: connect(addr, None, credentials, REPLY_TIMEOUT)?,
+            high_databases: Vec::new(),
         };
 
         let info = match server.call(&[b"INFO", b"keyspace"])? {
@@ -56,10 +60,33 @@ impl Server {
 
         // The line of a database begins like `db3:`.
         let number = |line: &str| line.strip_prefix("db")?.split(':').next()?.parse().ok();
-        for number in String::from_utf8_lossy(&info).lines().filter_map(number) {
-            database(number, &addr)?;
-        }
+        server.high_databases = String::from_utf8_lossy(&info)
+            .lines()
+            .filter_map(number)
+            .filter(|&number| database(number).is_none())
+            .collect();
         Ok(server)
+    }
+
+    /// Returns the size limits that the server reports.
+    pub(super) fn size_limits(&mut self) -> Result<SizeLimits, Failure> {
+        let mut limit = |name: &str| -> Result<usize, Failure> {
+            // The user may lack the permission, and only keyproof has all three parameters.
+            let reply = self.call(&[b"CONFIG", b"GET", name.as_bytes()])?;
+            let bytes = tuple(&reply).and_then(|[_, value]| parse(value, |it| it.parse().ok()));
+            Ok(bytes.unwrap_or(usize::MAX))
+        };
+
+        Ok(SizeLimits {
+            key_bytes: limit("max-key-size")?,
+            element_bytes: limit("proto-max-bulk-len")?,
+            string_bytes: limit("max-string-size")?,
+        })
+    }
+
+    /// Returns the reply to ACL USERS.
+    pub(super) fn list_users(&mut self) -> Result<Reply, Failure> {
+        self.call(&[b"ACL", b"USERS"])
     }
 
     /// Returns the server's Unix time, in milliseconds.
@@ -111,9 +138,13 @@ impl Server {
     }
 
     /// Passes the pairs whose keys match `pattern` to `take`. A key can come more than once.
-    pub(super) fn read(&mut self, pattern: &[u8], take: Take<'_>) -> Result<(), Failure> {
-        for database in Database::all() {
-            match self.call(&[b"SELECT", database.to_string().as_bytes()])? {
+    /// Returns what these pairs lack.
+    pub(super) fn read(&mut self, pattern: &[u8], take: Take<'_>) -> Result<Losses, Failure> {
+        let mut losses = Losses::default();
+        let low_databases = 0..u64::from(Database::COUNT);
+
+        for number in low_databases.chain(self.high_databases.clone()) {
+            match self.call(&[b"SELECT", number.to_string().as_bytes()])? {
                 // A Redis server can be configured with fewer databases.
                 Reply::Error(text) if text.starts_with("ERR DB index is out of range") => break,
                 Reply::Error(refusal) => return Err(self.failure(&refusal)),
@@ -125,7 +156,14 @@ impl Server {
                 let page =
                     self.call(&[b"SCAN", &cursor, b"MATCH", pattern, b"COUNT", SCAN_COUNT])?;
                 let [next_cursor, keys] = tuple(&page)?;
-                self.read_keys(database, &strings(keys)?, take)?;
+                let keys = strings(keys)?;
+                if let Some(database) = database(number) {
+                    self.read_keys(database, &keys, take, &mut losses)?;
+                } else {
+                    for key in keys {
+                        losses.add_key(Loss::HighDatabase, number, key);
+                    }
+                }
 
                 cursor = string(next_cursor)?;
                 if cursor == "0" {
@@ -133,7 +171,7 @@ impl Server {
                 }
             }
         }
-        Ok(())
+        Ok(losses)
     }
 
     /// Passes the pairs of the `keys` that exist to `take`. `database` must be selected.
@@ -142,21 +180,29 @@ impl Server {
         database: Database,
         mut keys: &[Bytes],
         take: Take<'_>,
+        losses: &mut Losses,
     ) -> Result<(), Failure> {
+        let number = database.number().into();
         let is_before_redis_7 = keys
             .first()
             .map_or(Ok(false), |key| self.is_before_redis_7(key))?;
         let mut finish = |key: &Bytes, found: Result<Option<Content>>| match found {
             Ok(None) => Ok(()),
-            Ok(Some(Content {
-                value,
-                expires_at_ms,
-            })) => take(Pair {
-                database,
-                key: key.clone(),
-                value,
-                expires_at_ms,
-            }),
+            Ok(Some(content)) => {
+                if content.has_field_ttls {
+                    losses.add_key(Loss::FieldTtls, number, key.clone());
+                }
+                take(Pair {
+                    database,
+                    key: key.clone(),
+                    value: content.value,
+                    expires_at_ms: content.expires_at_ms,
+                })
+            }
+            Err(Error::UnsupportedType(_)) => {
+                losses.add_key(Loss::UnsupportedType, number, key.clone());
+                Ok(())
+            }
             Err(error) => Err(Failure::Copy(format!(
                 "cannot read the key \"{}\" in database {database}: {error}",
                 key.escape_ascii()
@@ -172,7 +218,11 @@ impl Server {
                 match self.receive_dump(is_before_redis_7) {
                     Err(
                         Error::Refused(_)
-                        | Error::Payload(rdb::Error::UnknownType(_) | rdb::Error::Damaged(_)),
+                        | Error::Payload(
+                            rdb::Error::UnknownType(_)
+                            | rdb::Error::Damaged(_)
+                            | rdb::Error::Unsupported(_),
+                        ),
                     ) => undumped.push(key),
                     found => finish(key, found)?,
                 }
@@ -239,6 +289,7 @@ impl Server {
         Ok(Some(Content {
             value,
             expires_at_ms,
+            has_field_ttls: false,
         }))
     }
 
@@ -281,11 +332,7 @@ pub(super) fn require_success(request: &[Bytes], reply: &Reply) -> Result<(), Fa
     Ok(())
 }
 
-/// Returns the database with this number, in which `endpoint` has keys.
-pub(super) fn database(number: u64, endpoint: &dyn Display) -> Result<Database, Failure> {
-    u8::try_from(number).ok().and_then(Database::new).ok_or_else(|| {
-        Failure::Copy(format!(
-            "{endpoint} has keys in database {number}, but keyproof has only the databases 0 to 15: move them with SWAPDB"
-        ))
-    })
+/// Returns the database with this number; `None` if keyproof does not have it.
+pub(super) fn database(number: u64) -> Option<Database> {
+    u8::try_from(number).ok().and_then(Database::new)
 }

@@ -209,7 +209,7 @@ redis.register_function('greet', function(_, args) return 'hello ' .. args[1] en
 
 fn start_redis(dir: &Path) -> (Process, u16) {
     let port = free_ports(1).start;
-    let options = format!("--bind 127.0.0.1 --port {port} --logfile {port}.log");
+    let options = format!("--bind 127.0.0.1 --port {port} --logfile {port}.log --databases 17");
     let mut command = Command::new("redis-server");
     command.current_dir(dir).args(options.split(' '));
     command.args(["--save", "", "--enable-debug-command", "yes"]);
@@ -260,6 +260,82 @@ fn all_types_travel_from_redis_and_back() {
         Reply::bulk("hello you")
     );
     runtime.shutdown_background();
+}
+
+#[test]
+#[ignore = "needs redis-server"]
+fn losses_are_listed_before_the_first_write() {
+    test_support::require("redis-server");
+    let dir = tempfile::tempdir().unwrap();
+    let (runtime, [addr, _]) = start_node(&dir.path().join("node").display().to_string());
+    let (_redis, port) = start_redis(dir.path());
+    let mut client = test_support::connect(port);
+    for request in [
+        &["SET", "kept", "yes"][..],
+        &["SET", &"k".repeat(70_000), "long key"],
+        &["ACL", "SETUSER", "app"],
+        &["SELECT", "16"],
+        &["SET", "high", ""],
+    ] {
+        assert_eq!(call(&mut client, request), Reply::OK);
+    }
+
+    let mut command = copy(
+        &format!("redis://127.0.0.1:{port}"),
+        &format!("redis://{addr}"),
+    );
+    let refusal = stderr(&command.output().unwrap());
+    for part in [
+        "\"app\"",
+        "\"high\" in database 16",
+        "\"kkk",
+        "--accept-losses",
+    ] {
+        assert!(refusal.contains(part), "{refusal}");
+    }
+    assert_eq!(ask(addr.port(), &["DBSIZE"]), Reply::Integer(0));
+
+    // A user that the target has already is no loss.
+    ask(addr.port(), &["ACL", "SETUSER", "app"]);
+    let copied = report(&command.arg("--accept-losses").output().unwrap());
+    assert_eq!(loss_kinds(&copied), ["high_database", "too_large"]);
+    assert_eq!(ask(addr.port(), &["DBSIZE"]), Reply::Integer(1));
+    runtime.shutdown_background();
+}
+
+fn loss_kinds(report: &serde_json::Value) -> Vec<&str> {
+    let losses = report["losses"].as_array().unwrap().iter();
+    losses.map(|loss| loss["kind"].as_str().unwrap()).collect()
+}
+
+#[test]
+fn hash_fields_lose_their_ttls_only_with_consent_and_expired_ones_stay_gone() {
+    let files = Path::new(env!("CARGO_MANIFEST_DIR")).join("../lib/redis/commands/tests/rdb");
+    for (name, expected) in [
+        ("valkey-9.1-losses.rdb", &["field_ttls"][..]),
+        ("redis-8.8-losses.rdb", &["field_ttls", "unsupported_type"]),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let (runtime, [addr, _]) = start_node(&dir.path().join("node").display().to_string());
+        let file = files.join(name).display().to_string();
+        let mut command = copy(&file, &format!("redis://{addr}"));
+
+        let refusal = stderr(&command.output().unwrap());
+        assert!(refusal.contains("(2): \"large\", \"small\""), "{refusal}");
+        assert_eq!(ask(addr.port(), &["DBSIZE"]), Reply::Integer(0));
+
+        let copied = report(&command.arg("--accept-losses").output().unwrap());
+        assert_eq!(loss_kinds(&copied), expected);
+        for key in ["small", "large"] {
+            let fields = ["expiring", "lasting"].map(Reply::bulk);
+            assert_eq!(
+                ask(addr.port(), &["HKEYS", key]),
+                Reply::Array(fields.into())
+            );
+        }
+        assert_eq!(ask(addr.port(), &["DBSIZE"]), Reply::Integer(2));
+        runtime.shutdown_background();
+    }
 }
 
 /// Starts a proxy for one connection to `port`, which plays a future Redis: each DUMP in a
@@ -374,7 +450,7 @@ fn copy_uses_tls_a_user_and_a_unix_socket() {
     // This target has no TLS, and would refuse the user of the source.
     let (plain_runtime, [plain, _]) = start_node(&path("plain"));
     let copied = copy(&format!("rediss://{addr}"), &format!("redis://{plain}"))
-        .args(["--tls-ca", &path("own"), "--user", "app"])
+        .args(["--tls-ca", &path("own"), "--user", "app", "--accept-losses"])
         .output()
         .unwrap();
     assert_eq!(report(&copied)["keys"], imported["keys"]);

@@ -4,8 +4,10 @@ use std::io::{BufRead, BufReader, Read, Seek, SeekFrom, Take};
 
 use bytes::Bytes;
 
+use super::expiring_hash::FieldExpiries;
 use super::input::{Input, Numbers};
 use super::libraries::LIBRARY;
+use super::value::MODULE;
 use super::{CRC, Error, Result, Value, ensure};
 
 const SLOT_SIZES: u8 = 0xf4;
@@ -29,6 +31,17 @@ pub struct Record {
     pub value: Value,
     /// Expiry time in milliseconds since 1970, which may have passed.
     pub expires_at_ms: Option<u64>,
+    /// The expiry times of those fields of a hash that have their own, in the same form.
+    pub field_expiries: FieldExpiries,
+}
+
+/// The data of modules in a file, which [`File::read`] skips.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct ModuleData {
+    /// The database and the name of each key whose value belongs to a module.
+    pub keys: Vec<(u64, Bytes)>,
+    /// The name of each module type with data outside of keys, such as a search index.
+    pub auxiliary: Vec<String>,
 }
 
 /// The keys of an RDB file, in the file's order. Do not continue after an error.
@@ -37,6 +50,8 @@ pub struct File<R> {
     rest: BufReader<Take<R>>,
     database: u64,
     libraries: Vec<Bytes>,
+    is_valkey: bool,
+    module_data: ModuleData,
 }
 
 impl<R: Read + Seek> File<R> {
@@ -79,6 +94,8 @@ impl<R: Read + Seek> File<R> {
             rest,
             database: 0,
             libraries: Vec::new(),
+            is_valkey: header.starts_with(b"VALKEY"),
+            module_data: ModuleData::default(),
         })
     }
 
@@ -90,6 +107,11 @@ impl<R: Read + Seek> File<R> {
     pub fn into_libraries(mut self) -> Result<Vec<Bytes>> {
         self.read()?;
         Ok(self.libraries)
+    }
+
+    /// Returns the data of modules that [`File::read`] has skipped.
+    pub fn into_module_data(self) -> ModuleData {
+        self.module_data
     }
 
     /// Returns the next key; `None` at the end.
@@ -114,11 +136,18 @@ impl<R: Read + Seek> File<R> {
                 LIBRARY => self.libraries.push(input.string()?),
                 IDLE_TIME => _ = input.length()?,
                 FREQUENCY => _ = input.bytes.byte()?,
-                MODULE_DATA => return Err(Error::Unsupported("files with data of modules")),
+                MODULE_DATA => self.module_data.auxiliary.push(input.skip_module_data()?),
+                MODULE => {
+                    self.module_data.keys.push((self.database, input.string()?));
+                    input.skip_module_data()?;
+                    expires_at_ms = None;
+                }
                 kind => {
                     let key = input.string()?;
                     let in_key = |error| Error::InKey(key.clone(), Box::new(error));
-                    let value = input.value(kind).map_err(in_key)?;
+                    let (value, field_expiries) = input
+                        .value_with_expiries(kind, self.is_valkey)
+                        .map_err(in_key)?;
                     let expires_at_ms = expires_at_ms.take();
                     // Old versions of Redis could save empty collections.
                     if !value.is_void() {
@@ -127,6 +156,7 @@ impl<R: Read + Seek> File<R> {
                             key,
                             value,
                             expires_at_ms,
+                            field_expiries,
                         }));
                     }
                 }
@@ -136,4 +166,37 @@ impl<R: Read + Seek> File<R> {
         ensure(self.rest.fill_buf()?.is_empty(), "bytes follow the end")?;
         Ok(None)
     }
+}
+
+impl Input<'_> {
+    /// Skips a module's data: the id of its type, and items that each begin with their kind.
+    /// Returns the name of the type.
+    fn skip_module_data(&mut self) -> Result<String> {
+        const END_OF_ITEMS: u64 = 0;
+        const SIGNED: u64 = 1;
+        const UNSIGNED: u64 = 2;
+        const FLOAT: u64 = 3;
+        const DOUBLE: u64 = 4;
+        const STRING: u64 = 5;
+
+        let id = self.length()?;
+        loop {
+            match self.length()? {
+                END_OF_ITEMS => return Ok(module_type_name(id)),
+                SIGNED | UNSIGNED => _ = self.length()?,
+                FLOAT => _ = self.bytes.array::<4>()?,
+                DOUBLE => _ = self.bytes.array::<8>()?,
+                STRING => _ = self.string()?,
+                _ => return Err(Error::Damaged("a module's item has an unknown form")),
+            }
+        }
+    }
+}
+
+/// Decodes the id of a module type: nine characters of 6 bits each, and a version of 10 bits.
+fn module_type_name(id: u64) -> String {
+    const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+
+    let character = |index: u32| char::from(ALPHABET[(id >> (58 - 6 * index)) as usize & 0x3f]);
+    (0..9).map(character).collect()
 }

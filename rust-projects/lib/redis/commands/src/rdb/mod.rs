@@ -19,9 +19,10 @@
 //!
 //! # Limits
 //!
-//! Values of modules, and hashes whose fields have expiry times, are refused. A value is always in
-//! memory as a whole.
+//! A payload is refused if it has the value of a module, or a hash whose fields have expiry times.
+//! A [`File`] reports these instead. A value is always in memory as a whole.
 
+mod expiring_hash;
 mod file;
 mod input;
 mod libraries;
@@ -30,7 +31,7 @@ mod packed;
 mod stream;
 mod value;
 
-pub use file::{File, Record};
+pub use file::{File, ModuleData, Record};
 pub use libraries::{libraries_from_payload, libraries_to_payload};
 pub use stream::{Group, PendingEntry, Stream, StreamId};
 pub use value::Value;

@@ -13,7 +13,7 @@ const LIST: u8 = 1;
 const SET: u8 = 2;
 const HASH: u8 = 4;
 const SORTED_SET: u8 = 5;
-const MODULE: u8 = 7;
+pub(super) const MODULE: u8 = 7;
 const SET_AS_INTSET: u8 = 11;
 const SORTED_SET_AS_ZIPLIST: u8 = 12;
 const HASH_AS_ZIPLIST: u8 = 13;
@@ -184,7 +184,7 @@ impl Input<'_> {
     }
 
     /// Reads a count, and so many items.
-    fn counted<T>(&mut self, item: impl Fn(&mut Self) -> Result<T>) -> Result<Vec<T>> {
+    pub(super) fn counted<T>(&mut self, item: impl Fn(&mut Self) -> Result<T>) -> Result<Vec<T>> {
         let mut items = Vec::new();
         for _ in 0..self.length()? {
             items.push(item(self)?);
@@ -233,7 +233,7 @@ fn set(members: Vec<Bytes>) -> Result<Value> {
     Ok(Value::Set(members))
 }
 
-fn hash(fields: Vec<(Bytes, Bytes)>) -> Result<Value> {
+pub(super) fn hash(fields: Vec<(Bytes, Bytes)>) -> Result<Value> {
     map(fields).map(Value::Hash)
 }
 

@@ -1,0 +1,208 @@
+//! The parts of a source that a copy cannot carry over.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::io::{IsTerminal, Write};
+
+use bytes::Bytes;
+use commands::Pair;
+use commands::keyspace::KEY_OVERHEAD_BYTES;
+use commands::rdb::Value;
+use serde::{Serialize, Serializer};
+
+use crate::failure::Failure;
+
+/// Number of keys or users that a report names for each kind of loss.
+const EXAMPLES: usize = 5;
+
+/// A kind of data that the target does not get.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Loss {
+    Users,
+    FieldTtls,
+    UnsupportedType,
+    ModuleData,
+    HighDatabase,
+    TooLarge,
+}
+
+impl Loss {
+    fn description(self) -> &'static str {
+        match self {
+            Self::Users => "ACL users, which you must create again with ACL SETUSER",
+            Self::FieldTtls => "hashes whose fields lose their TTLs, and then never expire",
+            Self::UnsupportedType => "keys of a type that keyproof lacks, such as JSON",
+            Self::ModuleData => "data of modules outside of keys, such as search indexes",
+            Self::HighDatabase => "keys in a database above 15, which SWAPDB can move",
+            Self::TooLarge => "keys whose name, value or element is too long for the target",
+        }
+    }
+}
+
+/// The key, user or module that a loss affects.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Subject {
+    /// `None` unless it is a key.
+    database: Option<u64>,
+    name: Bytes,
+}
+
+impl fmt::Display for Subject {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "\"{:.100}\"", self.name.escape_ascii().to_string())?;
+        match self.database {
+            None | Some(0) => Ok(()),
+            Some(database) => write!(f, " in database {database}"),
+        }
+    }
+}
+
+/// All losses of a copy.
+#[derive(Debug, Default)]
+pub(super) struct Losses(BTreeMap<Loss, BTreeSet<Subject>>);
+
+impl Losses {
+    pub(super) fn add_key(&mut self, loss: Loss, database: u64, name: Bytes) {
+        let database = Some(database);
+        self.0
+            .entry(loss)
+            .or_default()
+            .insert(Subject { database, name });
+    }
+
+    /// Adds a user or a module.
+    pub(super) fn add(&mut self, loss: Loss, name: Bytes) {
+        let database = None;
+        self.0
+            .entry(loss)
+            .or_default()
+            .insert(Subject { database, name });
+    }
+
+    pub(super) fn merge(&mut self, other: Self) {
+        for (loss, subjects) in other.0 {
+            self.0.entry(loss).or_default().extend(subjects);
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Forgets the keys whose names are not selected.
+    pub(super) fn retain_keys(&mut self, is_selected: impl Fn(&[u8]) -> bool) {
+        self.0.retain(|_, subjects| {
+            subjects.retain(|subject| subject.database.is_none() || is_selected(&subject.name));
+            !subjects.is_empty()
+        });
+    }
+
+    /// Returns the database and the name of each hash with expiring fields.
+    pub(super) fn expiring_hashes(&self) -> impl Iterator<Item = (u64, &Bytes)> {
+        let hashes = self.0.get(&Loss::FieldTtls).into_iter().flatten();
+        hashes.filter_map(|hash| Some((hash.database?, &hash.name)))
+    }
+
+    /// Asks a user at a terminal whether to accept the losses. Returns false if there is no
+    /// terminal.
+    pub(super) fn ask(&self) -> bool {
+        if !std::io::stdin().is_terminal() || !std::io::stderr().is_terminal() {
+            return false;
+        }
+
+        let question = format!("The copy cannot carry over:\n{self}Go on without these? [y/N] ");
+        let mut answer = String::new();
+        std::io::stderr().write_all(question.as_bytes()).is_ok()
+            && std::io::stdin().read_line(&mut answer).is_ok()
+            && matches!(answer.trim(), "y" | "Y" | "yes")
+    }
+
+    /// Returns the error for losses that the user has not accepted. `outcome` says what has
+    /// happened to the target.
+    pub(super) fn refusal(&self, outcome: &str) -> Failure {
+        Failure::Copy(format!(
+            "the copy cannot carry over:\n{self}{outcome}. To go on without these, pass --accept-losses"
+        ))
+    }
+
+    fn summaries(&self) -> impl Iterator<Item = Summary> {
+        self.0.iter().map(|(&kind, subjects)| Summary {
+            kind,
+            count: subjects.len(),
+            examples: Vec::from_iter(subjects.iter().take(EXAMPLES).map(Subject::to_string)),
+        })
+    }
+}
+
+/// One kind of loss in a report.
+#[derive(Serialize)]
+struct Summary {
+    kind: Loss,
+    count: usize,
+    examples: Vec<String>,
+}
+
+impl Serialize for Losses {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(self.summaries())
+    }
+}
+
+impl fmt::Display for Losses {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for Summary {
+            kind,
+            count,
+            examples,
+        } in self.summaries()
+        {
+            let more = if count > examples.len() { ", ..." } else { "" };
+            let examples = examples.join(", ");
+            writeln!(f, "  {} ({count}): {examples}{more}", kind.description())?;
+        }
+        Ok(())
+    }
+}
+
+/// The longest items that a target accepts, in bytes.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct SizeLimits {
+    pub(super) key_bytes: usize,
+    /// The limit for an element, a member, a field or a field's value.
+    pub(super) element_bytes: usize,
+    pub(super) string_bytes: usize,
+}
+
+impl SizeLimits {
+    pub(super) const NONE: Self = Self {
+        key_bytes: usize::MAX,
+        element_bytes: usize::MAX,
+        string_bytes: usize::MAX,
+    };
+
+    /// Returns the limits of a target that this program writes itself.
+    pub(super) fn of_engine(engine: storage::Limits) -> Self {
+        // A long value is stored in chunks, so the engine's limit on values does not apply. It may
+        // fill seven eighths of a batch, as in `kvs-server --store`.
+        let value_bytes = engine.batch_bytes / 8 * 7;
+        Self {
+            key_bytes: engine.key_bytes - KEY_OVERHEAD_BYTES,
+            element_bytes: value_bytes,
+            string_bytes: value_bytes,
+        }
+    }
+
+    pub(super) fn allow(&self, pair: &Pair) -> bool {
+        let fits = |element: &Bytes| element.len() <= self.element_bytes;
+        let value_fits = match &pair.value {
+            Value::String(string) => string.len() <= self.string_bytes,
+            Value::List(elements) => elements.iter().all(fits),
+            Value::Set(members) => members.iter().all(fits),
+            Value::Hash(fields) => fields.keys().chain(fields.values()).all(fits),
+            Value::SortedSet(scores) => scores.keys().all(fits),
+            Value::Stream(stream) => stream.entries.values().flatten().all(fits),
+        };
+        value_fits && pair.key.len() <= self.key_bytes
+    }
+}
