@@ -51,21 +51,44 @@ impl From<&pb::BackupHead> for Head {
 }
 
 /// Writes a backup to `file`. The file gets this name once it is complete, checked and durable.
-pub(crate) async fn backup(operator: &Operator, file: &Path) -> Result<BackupReport, Failure> {
+/// For `stale`, see [`Operator::backup`].
+pub(crate) async fn backup(
+    operator: &Operator,
+    file: &Path,
+    stale: bool,
+) -> Result<BackupReport, Failure> {
     let partial = partial_path(file);
     if fs::exists(file).map_err(Failure::io("access", file))? {
         return Err(Failure::Exists(file.to_owned()));
     }
 
+    let last_index = if stale {
+        Some(operator.status().await?.last)
+    } else {
+        None
+    };
+
     let locked = create_locked(&partial)?;
-    let written = write(operator, &locked, &partial).await;
+    let written = write(operator, &locked, &partial, stale).await;
     let (head, bytes) = written.inspect_err(|_| {
         // The original error is more important.
         let _ = fs::remove_file(&partial);
     })?;
 
     publish(&partial, file)?;
-    Ok(report(file, bytes, &head, ""))
+    let remark = last_index.map(|last| stale_remark(last.saturating_sub(head.index)));
+    Ok(report(file, bytes, &head, &remark.unwrap_or_default()))
+}
+
+/// Says what a stale backup lacks, given the number of log entries that the node has not applied.
+fn stale_remark(unapplied: u64) -> String {
+    let remark = "; it lacks any acknowledged writes that this node has not received";
+    if unapplied == 0 {
+        return remark.to_owned();
+    }
+    format!(
+        "{remark}, and the last {unapplied} entries of its log, which `unsafe-recover` would keep"
+    )
 }
 
 fn report(to: &Path, bytes: u64, head: &Head, remark: &str) -> BackupReport {
@@ -84,10 +107,11 @@ async fn write(
     operator: &Operator,
     mut file: &File,
     partial: &Path,
+    stale: bool,
 ) -> Result<(Head, u64), Failure> {
     use pb::backup_part::Part;
 
-    let (head, mut stream) = operator.backup().await?;
+    let (head, mut stream) = operator.backup(stale).await?;
     let head = Head::from(&head);
     let line = serde_json::to_string(&head).expect("numbers and text can be written as JSON");
     let mut progress = Progress::new("backup:");

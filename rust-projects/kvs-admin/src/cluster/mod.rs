@@ -46,8 +46,9 @@ Examples:
   kvs-admin cluster attest --prefix orders/ --token-file /var/lib/node-1/TOKEN
   kvs-admin cluster attest --off --token-file /var/lib/node-1/TOKEN";
 const BACKUP_EXAMPLES: &str = "\
-Example:
-  kvs-admin cluster backup monday.backup --token-file /var/lib/node-1/TOKEN";
+Examples:
+  kvs-admin cluster backup monday.backup --token-file /var/lib/node-1/TOKEN
+  kvs-admin cluster backup survivor.backup --stale --token-file /var/lib/node-1/TOKEN";
 const RESTORE_EXAMPLES: &str = "\
 The new cluster has one node. Start it, then add others with `kvs-node run --join`.
 
@@ -139,6 +140,10 @@ pub(crate) enum Verb {
     Backup {
         /// File to create; must not exist
         file: PathBuf,
+        /// Back up what this node has applied, even without a quorum; acknowledged writes may be
+        /// missing
+        #[arg(long)]
+        stale: bool,
         #[command(flatten)]
         target: Target,
     },
@@ -215,9 +220,16 @@ pub(crate) fn run(verb: &Verb, json: bool) -> Result<(), Failure> {
             let forced = kvstore_raft::recover(data_dir)?;
             print(&report::RecoveryReport::new(data_dir, &forced), json)
         }
-        Verb::Backup { file, target } => {
+        Verb::Backup {
+            file,
+            stale,
+            target,
+        } => {
             let operator = runtime.block_on(target.checked_operator())?;
-            print(&runtime.block_on(backup::backup(&operator, file))?, json)
+            print(
+                &runtime.block_on(backup::backup(&operator, file, *stale))?,
+                json,
+            )
         }
         Verb::Status { target } => {
             let operator = target.operator()?;

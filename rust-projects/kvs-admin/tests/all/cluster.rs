@@ -152,6 +152,29 @@ fn a_backup_is_restored_as_a_new_cluster_with_all_its_data() {
 }
 
 #[test]
+fn backup_of_the_only_survivor_is_restored_with_the_old_options() {
+    let mut cluster = start_cluster(3);
+    assert_eq!(cluster.ask(2, &["SET", "kept", "yes"]), Reply::OK);
+    assert_eq!(cluster.ask(1, &["GET", "kept"]), Reply::bulk("yes"));
+    cluster.kill(2);
+    cluster.kill(3);
+
+    assert_failure(&admin(&cluster, 1, "backup last"), 1, "--stale");
+    let output = admin(&cluster, 1, "backup last --stale");
+    assert_code(&output, 0);
+    assert!(stdout(&output).contains("lacks any acknowledged writes"));
+
+    cluster.stop(1);
+    std::fs::rename(cluster.token_file(1), cluster.path().join("old-token")).unwrap();
+    std::fs::remove_dir_all(cluster.data_dir(1)).unwrap();
+    let restore = "cluster restore last --id 1 --data-dir 1";
+    assert_code(&run(&cluster, restore), 0);
+
+    cluster.run(1, cluster.command(1, "--token-file=old-token"));
+    assert_eq!(cluster.ask(1, &["GET", "kept"]), Reply::bulk("yes"));
+}
+
+#[test]
 fn a_truncated_or_damaged_backup_is_not_restored() {
     let mut cluster = start_cluster(1);
     assert_eq!(cluster.ask(1, &["SET", "kept", "yes"]), Reply::OK);

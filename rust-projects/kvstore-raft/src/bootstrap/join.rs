@@ -60,6 +60,7 @@ pub(crate) async fn bootstrap_or_join(
         (false, _) => {
             let token = match given {
                 Some(token) => token,
+                None if is_freshly_restored(&config.data_dir)? => new_token()?,
                 None => Token::read(&token_file(&config.data_dir))?,
             };
             check_join_option(config, &identity, &token, credentials).await?;
@@ -113,6 +114,11 @@ pub(crate) fn record_conflict(dir: &Path) -> BootstrapError {
         tracing::error!(%error, "cannot create the file CONFLICT: do not restart this node with this data directory, because it would serve an empty store");
     }
     BootstrapError::Conflict(file)
+}
+
+/// Returns true if `dir` was restored from a backup, and its node has never run.
+fn is_freshly_restored(dir: &Path) -> Result<bool, DataDirError> {
+    Ok(!RealFs.exists(&token_file(dir))? && !RealFs.exists(&dir.join("BOOT"))?)
 }
 
 /// Checks that the stored token is the current or the previous token of the options. A missing or

@@ -13,7 +13,7 @@ use storage::kvs::Loader;
 
 use super::error::DataDirError;
 use super::identity::{self, Identity, log_dir};
-use super::open::{new_token, open, open_states, store_token};
+use super::open::{open, open_states};
 use crate::auth::token::random;
 
 /// Size of new log and state files in bytes. The node may create later files with another size.
@@ -24,7 +24,7 @@ const PIECE_BYTES: usize = 1 << 20;
 /// Restores a backup into `dir`, which must be empty or not exist. Creates a new cluster `name`
 /// whose only member is node `node`. The data is written to a temporary directory, and is moved to
 /// `dir` once it is complete. The first line of the backup must already have been
-/// read from `backup`.
+/// read from `backup`. The directory has no token: the node gets one when it first starts.
 ///
 /// # Errors
 /// `dir` is not empty; `backup` cannot be read, is incomplete or of another version; errors of the
@@ -81,7 +81,6 @@ fn fill(
     let mut identity = Identity::new(name, node)?;
     identity.founders = [(node, identity.incarnation)].into();
     identity.cluster = Some(identity.incarnation);
-    store_token(partial, &new_token()?)?;
     identity.write(partial)?;
     Ok(last)
 }

@@ -245,16 +245,20 @@ impl Admin for AdminService {
 
     async fn backup(
         &self,
-        _: Request<pb::BackupRequest>,
+        request: Request<pb::BackupRequest>,
     ) -> Result<Response<Self::BackupStream>, Status> {
         self.check_membership()?;
 
         // Once an empty read is answered, this node has applied all writes that were acknowledged
         // before the read.
-        match self.inbox.catch_up().await {
-            Answer::Replies(_) => {}
-            other => return Err(self.refusal(&other)),
+        if !request.get_ref().stale {
+            match self.inbox.catch_up().await {
+                Answer::Replies(_) => {}
+                Answer::NoLeader => return Err(Status::failed_precondition(NO_LEADER_FOR_BACKUP)),
+                other => return Err(self.refusal(&other)),
+            }
         }
+
         let snapshot = match self.inbox.export().await {
             Some(snapshot) => snapshot.map_err(|error| Status::internal(error.to_string()))?,
             None => return Err(Status::unavailable("this node has stopped")),
@@ -280,6 +284,9 @@ impl Admin for AdminService {
         Ok(Response::new(ReceiverStream::new(receiver)))
     }
 }
+
+const NO_LEADER_FOR_BACKUP: &str = "this node has no leader, so it may lack acknowledged writes: try again, \
+    or pass --stale to back up the data that it has";
 
 /// Sends a backup until it is complete or the client has disconnected.
 async fn feed(

@@ -203,13 +203,17 @@ impl Operator {
         Err(last)
     }
 
-    /// Requests a backup that contains every write acknowledged before the request. Returns the
+    /// Requests a backup that contains every write acknowledged before the request. A `stale`
+    /// backup needs no leader, and has only the writes that the node has applied. Returns the
     /// header and the data stream of the backup.
     ///
     /// # Errors
     /// [`AdminError`].
-    pub async fn backup(&self) -> Result<(pb::BackupHead, Streaming<pb::BackupPart>), AdminError> {
-        let request = Self::request(pb::BackupRequest {});
+    pub async fn backup(
+        &self,
+        stale: bool,
+    ) -> Result<(pb::BackupHead, Streaming<pb::BackupPart>), AdminError> {
+        let request = Self::request(pb::BackupRequest { stale });
         let stream = self.client()?.backup(request).await;
         let mut stream = stream.map_err(|status| self.error(&status))?.into_inner();
 

@@ -94,6 +94,13 @@ fn public_address_without_password_or_tls_is_refused() {
 
     for (addr, peer_addr, options, message) in [
         (PUBLIC, LOCAL, "", "--password-file"),
+        (
+            PUBLIC,
+            LOCAL,
+            "--without-password --password-file=password",
+            "cannot be used with",
+        ),
+        (LOCAL, PUBLIC, "--without-password", "--peer-addr"),
         (PUBLIC, LOCAL, client_tls, "--client-tls-ca"),
         (LOCAL, PUBLIC, "--password-file=password", "--peer-addr"),
         (LOCAL, "10.0.0.1:0", "", "--tls-cert"),
@@ -128,7 +135,7 @@ async fn peer_messages_need_a_proof_of_the_token() {
     assert_eq!(refused.code(), Code::Unauthenticated);
     let mut admin = AdminClient::new(unauthenticated(&cluster));
     let refused = admin
-        .backup(proto::admin::BackupRequest {})
+        .backup(proto::admin::BackupRequest::default())
         .await
         .unwrap_err();
     assert_eq!(refused.code(), Code::Unauthenticated);

@@ -211,7 +211,6 @@ fn node_opens_stored_directories_and_backups() {
             restored.path(),
             "cluster restore backup --id 1 --data-dir 1",
         );
-        fs::remove_file(restored.token_file(1)).unwrap();
         assert_node_serves(restored, &stored);
     }
 }
