@@ -1,4 +1,4 @@
-# A tag such as v0.3.0 builds the programs, and creates the draft of a release.
+# A tag such as v0.3.0 builds the programs and the image, and creates the draft of a release.
 # Untested on GitHub: this file passes actionlint.
 name: Release
 
@@ -25,6 +25,13 @@ jobs:
           persist-credentials: false
       - run: rustup toolchain install
       - run: packaging/release
+      # This builds the image from the archive, and runs it and the units.
+      - if: runner.os == 'Linux'
+        run: |
+          sudo apt-get update && sudo apt-get install --yes redis-tools
+          cd target/packages/keyproof-*/
+          sudo packaging/check
+          docker save keyproof | gzip >"../$(basename "$PWD")-image.tar.gz"
       - uses: actions/upload-artifact@v4
         with:
           name: ${{ matrix.os }}
