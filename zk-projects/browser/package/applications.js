@@ -1,8 +1,11 @@
 // `merkle` and `password` of index.d.ts. ../src/applications.rs computes their witnesses.
-import { PRIME, readFile } from "./files.js";
+import { PRIME, readFile, unusable } from "./files.js";
 import { exportSolidityCallData, prove } from "./groth16.js";
 import { toInteger } from "./input.js";
 import { workers } from "./pool.js";
+
+const MERKLE_SIGNALS = ["root", "nullifier", "scope", "signal"];
+const PASSWORD_SIGNALS = ["commitment", "context"];
 
 export const merkle = {
   // A voter and a member have the same kind of identity.
@@ -12,7 +15,7 @@ export const merkle = {
 
   async prove({ secret, list, root, scope, signal }, zkey) {
     const numbers = [fieldElement("root", root), fieldElement("scope", scope), fieldElement("signal", signal)];
-    const result = await proveWitness(zkey, ["merkle-witness", text("secret", secret), await readList(list), ...numbers]);
+    const result = await proveWitness(zkey, MERKLE_SIGNALS, ["merkle-witness", text("secret", secret), await readList(list), ...numbers]);
 
     const [, nullifier] = result.publicSignals;
     return { ...result, nullifier };
@@ -24,12 +27,18 @@ export const password = {
 
   commitment: async (credentials) => workers.run("json", ["password-commitment", ...readCredentials(credentials)]),
 
-  prove: async (input, zkey) => proveWitness(zkey, ["password-witness", fieldElement("context", input.context), ...readCredentials(input)]),
+  prove: async (input, zkey) =>
+    proveWitness(zkey, PASSWORD_SIGNALS, ["password-witness", fieldElement("context", input.context), ...readCredentials(input)]),
 };
 
-/** Runs an operation that returns a witness, and proves it. */
-async function proveWitness(zkey, operation) {
+/** Runs an operation that returns a witness, and proves it. `signalNames` are the statement's public signals. */
+async function proveWitness(zkey, signalNames, operation) {
   const { proof, publicSignals } = await prove(zkey, await workers.run("bytes", operation));
+
+  // The key says how many wires are public, and the secrets follow the statement's public signals.
+  if (publicSignals.length !== signalNames.length) {
+    throw unusable("zkey", `it has ${publicSignals.length} public signals instead of ${signalNames.join(", ")}, so it is for another circuit and could reveal your secret`);
+  }
 
   const words = (await exportSolidityCallData(proof, [])).match(/[\da-f]{64}/g);
   return { proof, publicSignals, calldata: `0x${words.join("")}` };

@@ -66,6 +66,22 @@ test("membership proofs agree with zk-prove", async () => {
   await assert.rejects(merkle.prove({ ...input, signal: 1n << 255n }, zkey), /"signal" must be/);
 });
 
+test("a key that makes the secret public is rejected", async () => {
+  run("export r1cs merkle leaking.r1cs");
+  const circuit = readFileSync("leaking.r1cs");
+  // In the header, the prime precedes the numbers of wires, outputs, public inputs and private inputs.
+  const prime = Buffer.from("30644e72e131a029b85045b68181585d2833e84879b9709143e1f593f0000001", "hex").reverse();
+  const publicInputs = circuit.indexOf(prime) + prime.length + 8;
+  circuit.writeUInt32LE(circuit.readUInt32LE(publicInputs) + 1, publicInputs);
+  circuit.writeUInt32LE(circuit.readUInt32LE(publicInputs + 4) - 1, publicInputs + 4);
+  writeFileSync("leaking.r1cs", circuit);
+  run("setup leaking.r1cs --out leaking");
+
+  const { secret, leaf } = await merkle.newIdentity();
+  const input = { secret, list: [leaf], root: await merkle.root([leaf]), scope: 1, signal: 2 };
+  await assert.rejects(merkle.prove(input, "leaking/leaking.zkey"), /5 public signals/);
+});
+
 test("password proofs agree with zk-prove", async () => {
   const credentials = { service: "vault", user: "ann", password: "hörse", key: await password.newKey() };
   writeSecret("ann.key", credentials.key);
