@@ -31,7 +31,10 @@ jobs:
           sudo apt-get update && sudo apt-get install --yes redis-tools
           cd target/packages/keyproof-*/
           sudo packaging/check
-          docker save keyproof | gzip >"../$(basename "$PWD")-image.tar.gz"
+          image=$(basename "$PWD")-image.tar.gz
+          cd ..
+          docker save keyproof | gzip >"$image"
+          shasum -a 256 "$image" >"$image.sha256"
       - uses: actions/upload-artifact@v4
         with:
           name: ${{ matrix.os }}

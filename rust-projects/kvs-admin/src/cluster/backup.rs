@@ -76,8 +76,12 @@ pub(crate) async fn backup(
     })?;
 
     publish(&partial, file)?;
-    let remark = last_index.map(|last| stale_remark(last.saturating_sub(head.index)));
-    Ok(report(file, bytes, &head, &remark.unwrap_or_default()))
+    let unapplied_entries = last_index.map(|last| last.saturating_sub(head.index));
+    let remark = unapplied_entries.map(stale_remark).unwrap_or_default();
+    Ok(BackupReport {
+        unapplied_entries,
+        ..report(file, bytes, &head, &remark)
+    })
 }
 
 /// Says what a stale backup lacks, given the number of log entries that the node has not applied.
@@ -87,7 +91,7 @@ fn stale_remark(unapplied: u64) -> String {
         return remark.to_owned();
     }
     format!(
-        "{remark}, and the last {unapplied} entries of its log, which `unsafe-recover` would keep"
+        "{remark}, and the unapplied entries of its log ({unapplied}), which `unsafe-recover` would keep"
     )
 }
 
@@ -97,6 +101,7 @@ fn report(to: &Path, bytes: u64, head: &Head, remark: &str) -> BackupReport {
         bytes,
         index: head.index,
         cluster: head.name.clone(),
+        unapplied_entries: None,
         remark: remark.to_owned(),
     }
 }

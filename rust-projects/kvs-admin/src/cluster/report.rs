@@ -210,6 +210,9 @@ pub(crate) struct BackupReport {
     pub(crate) bytes: u64,
     pub(crate) index: u64,
     pub(crate) cluster: String,
+    /// For a stale backup, the number of later entries in the node's log.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) unapplied_entries: Option<u64>,
     /// The end of the message, such as the next step for the operator.
     #[serde(skip)]
     pub(crate) remark: String,
@@ -223,6 +226,7 @@ impl fmt::Display for BackupReport {
             index,
             cluster,
             remark,
+            ..
         } = self;
         write!(
             f,

@@ -14,6 +14,10 @@ use crate::failure::Failure;
 
 /// Number of keys or users that a report names for each kind of loss.
 const EXAMPLES: usize = 5;
+/// Upper bound for the bytes that a request needs for each argument besides its content.
+const FRAMING_BYTES: usize = 16;
+/// The same for the command's name and its short arguments, such as a score.
+const COMMAND_BYTES: usize = 256;
 
 /// A kind of data that the target does not get.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -169,7 +173,7 @@ impl fmt::Display for Losses {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct SizeLimits {
     pub(super) key_bytes: usize,
-    /// The limit for an element, a member, a field or a field's value.
+    /// The limit for an element, a member, a field with its value, or an entry of a stream.
     pub(super) element_bytes: usize,
     pub(super) string_bytes: usize,
 }
@@ -194,14 +198,23 @@ impl SizeLimits {
     }
 
     pub(super) fn allow(&self, pair: &Pair) -> bool {
-        let fits = |element: &Bytes| element.len() <= self.element_bytes;
+        // A server may limit the whole request, which also has the key.
+        let fits = |element: &[&Bytes]| {
+            let arguments = element.iter().copied().chain([&pair.key]);
+            let bytes: usize = arguments.map(|bytes| bytes.len() + FRAMING_BYTES).sum();
+            bytes + COMMAND_BYTES <= self.element_bytes
+        };
+
         let value_fits = match &pair.value {
             Value::String(string) => string.len() <= self.string_bytes,
-            Value::List(elements) => elements.iter().all(fits),
-            Value::Set(members) => members.iter().all(fits),
-            Value::Hash(fields) => fields.keys().chain(fields.values()).all(fits),
-            Value::SortedSet(scores) => scores.keys().all(fits),
-            Value::Stream(stream) => stream.entries.values().flatten().all(fits),
+            Value::List(elements) => elements.iter().all(|element| fits(&[element])),
+            Value::Set(members) => members.iter().all(|member| fits(&[member])),
+            Value::Hash(fields) => fields.iter().all(|(field, value)| fits(&[field, value])),
+            Value::SortedSet(scores) => scores.keys().all(|member| fits(&[member])),
+            Value::Stream(stream) => {
+                let mut entries = stream.entries.values();
+                entries.all(|fields| fits(&Vec::from_iter(fields)))
+            }
         };
         value_fits && pair.key.len() <= self.key_bytes
     }

@@ -74,8 +74,8 @@ pub(crate) struct Options {
     /// replaced as a whole
     #[arg(long)]
     replace: bool,
-    /// Copy only matching keys, and no stored functions: * any bytes, ? one byte, [a-z] one byte
-    /// of a set
+    /// Copy only matching keys, and ignore stored functions and users: * any bytes, ? one byte,
+    /// [a-z] one byte of a set
     #[arg(long = "match", value_name = "PATTERN")]
     pattern: Option<OsString>,
     /// Go on without what the copy cannot carry over, such as ACL users and the TTLs of hash

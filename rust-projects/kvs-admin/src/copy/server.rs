@@ -40,7 +40,7 @@ pub(super) struct Server {
 }
 
 impl Server {
-    /// Connects and logs in.
+    /// Connects and logs in. Refuses a node of a Redis Cluster, which has only some of the keys.
     pub(super) fn connect(addr: &str, credentials: &Credentials) -> Result<Self, Failure> {
         let mut server = Self {
             addr: addr.to_owned(),
@@ -48,7 +48,7 @@ impl Server {
             high_databases: Vec::new(),
         };
 
-        let info = match server.call(&[b"INFO", b"keyspace"])? {
+        let info = match server.call(&[b"INFO"])? {
             Reply::Bulk(text) => text,
             Reply::Error(text) if text.starts_with("NOAUTH") => {
                 return Err(server.failure(&format!(
@@ -58,9 +58,17 @@ impl Server {
             other => return Err(server.failure(&Error::from_reply(&other))),
         };
 
+        let info = String::from_utf8_lossy(&info);
+        let has_line = |text| info.lines().any(|line| line == text);
+        if has_line("cluster_enabled:1") && !has_line("server_name:keyproof") {
+            return Err(Failure::Copy(format!(
+                "{addr} is one node of a Redis Cluster, and has only some of its keys. To copy from a cluster, save an RDB file on each master, and copy the files one by one with --replace"
+            )));
+        }
+
         // The line of a database begins like `db3:`.
         let number = |line: &str| line.strip_prefix("db")?.split(':').next()?.parse().ok();
-        server.high_databases = String::from_utf8_lossy(&info)
+        server.high_databases = info
             .lines()
             .filter_map(number)
             .filter(|&number| database(number).is_none())

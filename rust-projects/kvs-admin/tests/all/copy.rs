@@ -273,6 +273,7 @@ fn losses_are_listed_before_the_first_write() {
     for request in [
         &["SET", "kept", "yes"][..],
         &["SET", &"k".repeat(70_000), "long key"],
+        &["HMSET", "entry", &"f".repeat(9 << 20), &"v".repeat(9 << 20)],
         &["ACL", "SETUSER", "app"],
         &["SELECT", "16"],
         &["SET", "high", ""],
@@ -288,7 +289,7 @@ fn losses_are_listed_before_the_first_write() {
     for part in [
         "\"app\"",
         "\"high\" in database 16",
-        "\"kkk",
+        "\"entry\", \"kkk",
         "--accept-losses",
     ] {
         assert!(refusal.contains(part), "{refusal}");
@@ -301,6 +302,25 @@ fn losses_are_listed_before_the_first_write() {
     assert_eq!(loss_kinds(&copied), ["high_database", "too_large"]);
     assert_eq!(ask(addr.port(), &["DBSIZE"]), Reply::Integer(1));
     runtime.shutdown_background();
+}
+
+#[test]
+#[ignore = "needs redis-server"]
+fn one_shard_of_a_redis_cluster_is_not_taken_for_the_whole() {
+    test_support::require("redis-server");
+    let dir = tempfile::tempdir().unwrap();
+    let ports = free_ports(2);
+    let (port, bus_port) = (ports.start, ports.start + 1);
+    let options = format!(
+        "--bind 127.0.0.1 --port {port} --logfile log --cluster-enabled yes --cluster-port {bus_port}"
+    );
+    let mut command = Command::new("redis-server");
+    command.current_dir(&dir).args(options.split(' '));
+    let _redis = Process::start(command).unwrap();
+    ask(port, &["PING"]);
+
+    let refused = copy(&format!("redis://127.0.0.1:{port}"), "-").output();
+    assert!(stderr(&refused.unwrap()).contains("one node of a Redis Cluster"));
 }
 
 fn loss_kinds(report: &serde_json::Value) -> Vec<&str> {

@@ -99,6 +99,7 @@ impl ServerInfo for ServerHost {
 
     fn info(&self, sections: &[String]) -> String {
         let mut info = self.clients.info(sections);
+        info.set_backend_defaults();
         info.set("Server", "kvs_server_version", env!("CARGO_PKG_VERSION"));
         info.set("Server", "engine", self.engine.kind());
         info.set("Server", "io_threads", self.config.threads);

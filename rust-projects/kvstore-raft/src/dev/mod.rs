@@ -64,6 +64,9 @@ pub struct Dev {
     /// use the next ports [default: no metrics]
     #[arg(long, value_name = "PORT")]
     metrics_port: Option<u16>,
+    /// Answer as a Redis Cluster with one shard, for clients that support nothing else
+    #[arg(long)]
+    emulate_cluster: bool,
     #[command(flatten)]
     tikv: TikvOptions,
     /// Print the addresses as one line of JSON, as soon as all nodes answer
@@ -198,6 +201,7 @@ impl Dev {
             .arg(format!("--id={}", node.id))
             .arg(format!("--addr={}", node.addr))
             .arg(format!("--peer-addr={}", node.peer_addr))
+            .args(self.emulate_cluster.then_some("--emulate-cluster"))
             .args(self.tikv.arguments());
         if let Some(addr) = node.metrics_addr {
             command.arg(format!("--metrics-addr={addr}"));

@@ -192,6 +192,18 @@ fn lesson_does_not_count_if_it_breaks_an_earlier_one() {
         "{printed}"
     );
     assert_eq!(Project::open(&project.directory).unwrap().lesson, "2b");
+
+    // A project without a starter has no code for the lessons that it has skipped.
+    let path = project.directory.join("lesson.toml");
+    let settings = fs::read_to_string(&path).unwrap();
+    fs::write(path, settings.replace(r#"= "python""#, r#"= "empty""#)).unwrap();
+    assert!(
+        lesson(&project.directory)
+            .output()
+            .unwrap()
+            .status
+            .success()
+    );
 }
 
 #[test]

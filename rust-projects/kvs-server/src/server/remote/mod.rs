@@ -219,6 +219,7 @@ impl ServerInfo for Store {
 
     fn info(&self, sections: &[String]) -> String {
         let mut info = self.clients.info(sections);
+        info.set_backend_defaults();
         info.set("Server", "kvs_server_version", env!("CARGO_PKG_VERSION"));
         info.set("Server", "engine", self.engine.kind());
         info.set("Server", "store", self.engine.address());

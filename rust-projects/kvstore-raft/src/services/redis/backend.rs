@@ -198,6 +198,7 @@ impl ServerInfo for NodeBackend {
 
     fn info(&self, sections: &[String]) -> String {
         let mut info = self.clients.info(sections);
+        info.set_backend_defaults();
         info.set("Server", "kvs_node_version", env!("CARGO_PKG_VERSION"));
         if let Some((status, data)) = &self.status {
             info.set("Replication", "master_repl_offset", status.applied);

@@ -38,8 +38,7 @@ pub struct ClientOptions {
 
     /// Allow an --addr that other machines can reach, although clients need no password. Everyone
     /// who can connect may then read and delete all data, so use it only in a private network
-    #[arg(long, conflicts_with_all = ["password_file", "client_tls_ca"])]
-    #[arg(help_heading = "Security")]
+    #[arg(long, help_heading = "Security")]
     pub without_password: bool,
 
     /// Certificate chain to present to clients, in PEM; reloaded when it changes. Clients must

@@ -19,7 +19,7 @@ use crate::stats::CommandUsage;
 use crate::{Address, Clients, lock};
 
 /// The fields that never change, in the format of INFO. Most count things that this server never
-/// does, such as forking. A backend replaces some of them.
+/// does, such as forking.
 const CONSTANTS: &str = include_str!("info/constants.txt");
 
 /// The highest `used_memory` that this process has reported, or its peak resident memory.
@@ -33,7 +33,6 @@ pub struct Info<'a> {
     /// The title of each section, and the names and values of its fields.
     sections: Vec<(&'static str, Vec<(String, String)>)>,
     memory_limit: Option<MemoryLimit>,
-    resident_bytes: u64,
 }
 
 impl Info<'_> {
@@ -94,6 +93,23 @@ impl Info<'_> {
         }
     }
 
+    /// Adds the fields of a server that has made no backup, has no log index and can write. A
+    /// backend then replaces those that it knows better. A script sees none of them.
+    pub fn set_backend_defaults(&mut self) {
+        for (name, value) in [
+            ("rdb_bgsave_in_progress", "0"),
+            ("rdb_last_save_time", "0"),
+            ("rdb_last_bgsave_status", "ok"),
+            ("rdb_last_bgsave_time_sec", "-1"),
+            ("rdb_current_bgsave_time_sec", "-1"),
+            ("rdb_saves", "0"),
+            ("aof_last_write_status", "ok"),
+        ] {
+            self.set("Persistence", name, value);
+        }
+        self.set("Replication", "master_repl_offset", 0);
+    }
+
     /// Adds the size of the data, and the number of keys in each database.
     pub fn set_data(&mut self, summary: &commands::Result<Summary>) {
         let summary = match summary {
@@ -129,27 +145,26 @@ impl Info<'_> {
         self.set("Memory", &format!("{name}_human"), human_size(bytes));
     }
 
-    /// Adds `used_memory`, and the fields that Redis derives from it.
+    /// Adds `used_memory` and its peak.
     fn set_used_memory(&mut self, bytes: u64) {
         let peak = PEAK_BYTES.fetch_max(bytes, Relaxed).max(bytes);
         self.set_memory("used_memory", bytes);
         self.set_memory("used_memory_peak", peak);
-        let percent = 100.0 * bytes as f64 / peak.max(1) as f64;
-        self.set("Memory", "used_memory_peak_perc", format!("{percent:.2}%"));
-
-        let ratio = self.resident_bytes as f64 / bytes.max(1) as f64;
-        let difference = self.resident_bytes.cast_signed() - bytes.cast_signed();
-        self.set("Memory", "mem_fragmentation_ratio", format!("{ratio:.2}"));
-        self.set("Memory", "mem_fragmentation_bytes", difference);
     }
 
     /// Adds the memory and the processor time of the process, if the system reports them.
-    fn set_process(&mut self) {
+    /// `fragmentation_bytes` is the resident memory that no allocation uses.
+    fn set_process(&mut self, fragmentation_bytes: u64) {
         if let Some(usage) = Usage::read() {
-            self.resident_bytes = usage.resident_bytes;
             PEAK_BYTES.fetch_max(usage.peak_resident_bytes, Relaxed);
             self.set_used_memory(usage.resident_bytes);
             self.set_memory("used_memory_rss", usage.resident_bytes);
+
+            let allocated = usage.resident_bytes.saturating_sub(fragmentation_bytes);
+            let ratio = usage.resident_bytes as f64 / allocated.max(1) as f64;
+            self.set("Memory", "mem_fragmentation_ratio", format!("{ratio:.2}"));
+            self.set("Memory", "mem_fragmentation_bytes", fragmentation_bytes);
+
             self.set("CPU", "used_cpu_sys", usage.system_seconds);
             self.set("CPU", "used_cpu_user", usage.user_seconds);
         }
@@ -268,7 +283,7 @@ impl Clients {
 
     fn describe_memory(&self, info: &mut Info<'_>) {
         let settings = self.settings();
-        info.set_process();
+        info.set_process(settings.memory().used(Part::Fragmentation));
 
         for part in Part::ALL {
             let name = match part {

@@ -77,6 +77,11 @@ impl Server {
         stats: Arc<Stats>,
         other_connections: usize,
     ) -> Result<Self, StartError> {
+        if options.without_password && options.authenticates_clients() {
+            let conflict = "--without-password cannot be used with --password-file or --client-tls-ca: remove one";
+            return Err(StartError::Credentials(conflict.to_owned()));
+        }
+
         let password = options.read_password().map_err(StartError::Credentials)?;
         let tls = options
             .read_certificates()

@@ -1,6 +1,6 @@
 // `produce PREFIX` adds jobs until its standard input ends, and prints the id of each acknowledged one.
 // `work` runs jobs, and prints the id of each finished one.
-// `schedule` adds a recurring job, and `move-schedulers` moves all of them to NEW_QUEUE.
+// `schedule` adds a recurring job, and `move-schedulers` moves all of them to NEW_QUEUE, and prints the ids of overdue runs.
 // `count` prints the number of unfinished jobs.
 // QUEUE and NEW_QUEUE contain the options of a connection, as JSON.
 
@@ -37,16 +37,23 @@ async function run(job) {
 
 async function moveSchedulers(queue) {
   const target = new Queue("jobs", { connection: JSON.parse(process.env.NEW_QUEUE) });
-  for (const { key, name, every, pattern, tz, template } of await queue.getJobSchedulers()) {
+  for (const { key, name, pattern, template } of await queue.getJobSchedulers()) {
+    await target.upsertJobScheduler(key, { pattern }, { name, ...template });
+    const movedAt = Date.now();
+
+    // Removing the scheduler would delete a run that is due, and that the new queue does not have.
+    for (let next; (next = (await queue.getJobScheduler(key)).next) <= movedAt; ) {
+      console.log(`repeat:${key}:${next}`);
+      await setTimeout(100);
+    }
     await queue.removeJobScheduler(key);
-    await target.upsertJobScheduler(key, every ? { every } : { pattern, tz }, { name, ...template });
   }
   await target.close();
 }
 
 const COMMANDS = {
   produce,
-  schedule: (queue) => queue.upsertJobScheduler("report", { every: 500 }, { name: "recurring" }),
+  schedule: (queue) => queue.upsertJobScheduler("report", { pattern: "* * * * * *" }, { name: "recurring", opts: { priority: 2 } }),
   "move-schedulers": moveSchedulers,
   count: async (queue) => console.log(await queue.getJobCountByTypes("waiting", "prioritized", "waiting-children", "active", "delayed")),
 };

@@ -333,8 +333,8 @@ fn write_calendar(out: &mut impl Write, items: &[Item], pace: Option<u32>) -> Re
             let name = &item.name;
             let hours = item.hours;
             let title = &item.title;
-            writeln!(out, "{progress:>6}  {name:13}{track:4}{hours:3} h  {title}")?;
-            write!(out, "{:32}{}", "", item.page)?;
+            writeln!(out, "{progress:>6}  {name:15}{track:4}{hours:3} h  {title}")?;
+            write!(out, "{:34}{}", "", item.page)?;
             if !item.after.is_empty() {
                 write!(out, "  (after {})", item.after.join(", "))?;
             }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
 
-use lesson::project::{DONE, Project};
+use lesson::project::{DONE, NO_LANGUAGE, Project};
 use lesson::run::{self, Report};
 use lesson::{Error, Lesson, Program, Series, Stage, course, lessons};
 
@@ -158,17 +158,22 @@ fn test_project(
     hint::save(&project, hint)?;
 
     let regression = first.as_ref().filter(|it| it.lesson.name != lesson.name);
-    if let (Some(advice), Some(regression)) = (&mut advice, regression) {
-        *advice += &format!(
-            "\nLesson {} counts as passed only if the earlier lessons still pass. To repeat only this stage, run `lesson --lesson {} --stage {}`.",
+    if let Some(regression) = regression {
+        let hint = advice.map_or(String::new(), |hint| hint + "\n");
+        advice = Some(format!(
+            "{hint}Lesson {} counts as passed only if the earlier lessons still pass. To repeat only this stage, run `lesson --lesson {} --stage {}`.",
             lesson.name, regression.lesson.name, regression.stage.name
-        );
+        ));
     }
 
     if lesson.name == current.name && arguments.stage.is_none() {
         match (&first, lesson.next(&project.language)) {
             // A finished lesson stays finished, so that `lesson report` shows the new failure.
-            (Some(_), _) if project.stage == DONE || regression.is_some() => {}
+            (Some(_), _) if project.stage == DONE => {}
+            (Some(_), _) if regression.is_some() => {
+                let last = lesson.stages.last().expect("a lesson has stages");
+                project.save_progress(lesson.name, last.name)?;
+            }
             (Some(first), _) => project.save_progress(lesson.name, first.stage.name)?,
             (None, Some(next)) => project.save_progress(next.name, next.stages[0].name)?,
             (None, None) => project.save_progress(lesson.name, DONE)?,
@@ -194,6 +199,10 @@ fn run_earlier_lessons(
 ) -> Result<Option<NotPassed>, Error> {
     let mut lessons = lesson.earlier();
     lessons.retain(|earlier| earlier.allows(&project.language));
+    if project.language == NO_LANGUAGE {
+        // Such a project has no code for the lessons that it has skipped.
+        lessons.retain(|earlier| !project.supplied.iter().any(|name| name == earlier.name));
+    }
     if !lessons.is_empty() && !arguments.json {
         writeln!(
             command_line::stdout(),

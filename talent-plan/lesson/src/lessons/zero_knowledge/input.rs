@@ -27,8 +27,15 @@ pub(super) fn complete(statement: Statement, chosen: &Map<String, Value>) -> Res
     let mut changes = Changes::new();
     for (name, value) in chosen {
         match value {
-            Value::Array(leaves) if name == LEAVES => changes.extend(path(leaves)?),
-            Value::Array(values) => {
+            Value::Array(leaves) if name == LEAVES => {
+                if chosen.contains_key("siblings") || chosen.contains_key("bits") {
+                    return Err(
+                        format!("`{LEAVES}` replaces `siblings` and `bits`; remove them").into(),
+                    );
+                }
+                changes.extend(path(leaves)?);
+            }
+            Value::Array(values) if !values.is_empty() => {
                 for (index, value) in values.iter().enumerate() {
                     changes.insert(format!("{name}[{index}]"), element(name, value)?);
                 }
@@ -56,7 +63,8 @@ fn check_names(changes: &Changes, example: &Example) -> Result<(), Error> {
     }
 }
 
-/// Reads a decimal number. Any other text stands for its UTF-8 bytes as a big-endian number.
+/// Reads a decimal number in the field, without leading zeros. Any other text stands for its UTF-8
+/// bytes as a big-endian number.
 fn element(name: &str, value: &Value) -> Result<Element, Error> {
     let text = match value {
         Value::String(text) => text.clone(),
@@ -67,8 +75,13 @@ fn element(name: &str, value: &Value) -> Result<Element, Error> {
         }
     };
 
+    if text.starts_with("0x") {
+        return Err(format!("`{name}` looks hexadecimal; write it in decimal").into());
+    }
+
     let digits = text.strip_prefix('-').unwrap_or(&text);
-    let is_decimal = digits.bytes().all(|byte| byte.is_ascii_digit());
+    let is_decimal =
+        Element::from_decimal(digits).is_some_and(|number| number.to_string() == digits);
     match Element::from_decimal(&text).filter(|_| is_decimal) {
         Some(number) => Ok(number),
         None if text.len() > MAX_TEXT_BYTES => {
@@ -139,6 +152,13 @@ mod tests {
     }
 
     #[test]
+    fn leading_zeros_make_a_text() {
+        let input = input(password::STATEMENT, &json!({"password": "07"})).unwrap();
+
+        assert_eq!(input.json["password"], 0x3037.to_string());
+    }
+
+    #[test]
     fn all_members_of_a_tree_get_the_same_root() {
         let leaf = |secret: i128| json!(poseidon(&[secret.into()]).to_string());
         let root = |own: usize| {
@@ -163,6 +183,9 @@ mod tests {
         for chosen in [
             json!({"pasword": 1}),
             json!({"password": "x".repeat(MAX_TEXT_BYTES + 1)}),
+            json!({"password": "9".repeat(200)}),
+            json!({"password": "0x0b"}),
+            json!({"password": []}),
             json!({"password": 1e30}),
             json!({"leaves": [null]}),
         ] {

@@ -32,7 +32,7 @@ pub(crate) const UNSUPPORTED: [(&str, &str); 10] = [
 ];
 
 /// Commands, and those of their subcommands in Redis 7.0 that this server does not have.
-const MISSING_SUBCOMMANDS: [(&str, &str); 8] = [
+pub(super) const MISSING_SUBCOMMANDS: [(&str, &str); 8] = [
     ("acl", "load log"),
     ("client", "pause unpause"),
     (

@@ -99,8 +99,10 @@ impl Session {
                     Reply::Bulk(message),
                 ]))
             }
+            // Client libraries recognise this error by its first words.
             name => Some(Reply::error(format!(
-                "ERR {name} is not allowed on a connection with subscriptions: unsubscribe first, or use RESP3"
+                "ERR Can't execute '{}' on a connection with subscriptions: unsubscribe first, or use RESP3",
+                name.to_ascii_lowercase()
             ))),
         }
     }
