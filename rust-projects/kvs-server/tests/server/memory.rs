@@ -118,6 +118,8 @@ fn budget_never_charges_values() {
         Reply::Integer(64 + 4 + 2)
     );
     assert!(matches!(server.call(&["SET", "job", "1"]), Reply::Error(_)));
+    // Alerts for Redis divide these fields.
+    assert!(server.info("used_memory") >= server.info("maxmemory"));
 }
 
 #[test]

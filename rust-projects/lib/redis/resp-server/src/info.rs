@@ -124,7 +124,7 @@ impl Info<'_> {
         );
         // Alerts for Redis expect `used_memory` to reach `maxmemory` when writes are rejected.
         if let Some(limit) = self.memory_limit {
-            self.set_used_memory(limit.share_of_budget(&summary.footprint));
+            self.set_used_memory(limit.used_memory(&summary.footprint));
         }
 
         for KeyCount {

@@ -201,6 +201,15 @@ impl MemoryLimit {
         share.try_into().unwrap_or(u64::MAX)
     }
 
+    /// Returns `used_memory` of INFO, in bytes: the budget times the used fraction of the limit
+    /// that is nearer. So it reaches the budget when either limit is reached.
+    pub fn used_memory(&self, records: &Footprint) -> u64 {
+        let scaled = u128::from(records.data_bytes()) * u128::from(self.budget_bytes);
+        let for_data = scaled / u128::from(self.max.data.max(1));
+        let for_data = for_data.try_into().unwrap_or(u64::MAX);
+        self.share_of_budget(records).max(for_data)
+    }
+
     /// Returns the size beyond which even exempt commands may not add records.
     fn ceiling(&self) -> Size {
         let margin = |bytes: u64| MIN_CEILING_BYTES.max(bytes / CEILING_DIVISOR);
