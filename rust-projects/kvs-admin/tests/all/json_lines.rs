@@ -244,13 +244,19 @@ fn invalid_line_in_a_file_or_pipe_stores_nothing() {
 #[ignore = "slow"]
 fn error_names_the_key_that_the_server_refuses() {
     let node = Node::start("--max-client-memory-mib=16");
+    // Without CONFIG, the copy cannot know the limits in advance.
+    node.ask("ACL SETUSER writer on nopass ~* +@all -config");
+
     // The first key is too long for the engine, and the second one for a request.
     for (pair, reason) in [
         (line(&"k".repeat(70_000), "v"), "refuses SET \"kkk"),
         (line(&"x".repeat(32 << 20), "v"), "refuses SET \"xxx"),
     ] {
         let dir = dir_with_input(&(line("a", "v") + &pair));
-        let import = format!("copy --from in.jsonl --to {} --replace", node.url);
+        let import = format!(
+            "copy --from in.jsonl --to {} --replace --to-user writer",
+            node.url
+        );
         assert_refused(&shell(&dir, &import), reason);
     }
 
