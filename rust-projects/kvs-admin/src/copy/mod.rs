@@ -286,13 +286,11 @@ fn copy_to_store(options: &Options) -> Result<Report, Failure> {
     let was_resumed = unfinished.is_some();
     let at = source.freeze(unfinished.map_or(options.at, |marker| marker.at))?;
     let (mut inventory, mut losses) = Inventory::read(&mut source, selection)?;
-    let libraries = match options.pattern {
-        Some(_) => Vec::new(),
-        None => {
-            add_users(&mut source, target.as_mut(), &mut losses)?;
-            source.libraries()?
-        }
-    };
+    let mut libraries = Vec::new();
+    if options.pattern.is_none() {
+        add_users(&mut source, target.as_mut(), &mut losses)?;
+        libraries = source.libraries()?;
+    }
 
     let accepts_losses = options.accept_losses || !losses.is_empty() && losses.ask();
     if !accepts_losses && !losses.is_empty() {
@@ -320,12 +318,8 @@ fn copy_to_store(options: &Options) -> Result<Report, Failure> {
     load_missing(&libraries, &mut target)?;
 
     // A running server may have changed since the first read.
-    losses.merge(write_missing(
-        &mut source,
-        &mut target,
-        &inventory,
-        selection,
-    )?);
+    let later_losses = write_missing(&mut source, &mut target, &inventory, selection)?;
+    losses.merge(later_losses);
     if !accepts_losses && !losses.is_empty() {
         return Err(losses.refusal("A client has added them during the copy"));
     }
@@ -340,13 +334,8 @@ fn copy_to_store(options: &Options) -> Result<Report, Failure> {
         ..Report::default()
     };
     if !options.replace {
-        report.ranges = compare(
-            &mut source,
-            &mut target,
-            inventory,
-            selection,
-            &report.losses,
-        )?;
+        let losses = &report.losses;
+        report.ranges = compare(&mut source, &mut target, inventory, selection, losses)?;
         report.was_compared = true;
         target.execute(&[vec!["DEL".into(), MARKER_KEY.into()]])?;
     }
