@@ -124,12 +124,7 @@ fn compiled_program(trial: &Trial) -> PathBuf {
     trial.program.command().get_program().into()
 }
 
-fn failure(
-    input: Option<String>,
-    command: String,
-    [expected, got]: [&str; 2],
-    rule: &Rule,
-) -> Stop {
+fn failure(input: Option<String>, command: String, expected: &str, got: &str, rule: &Rule) -> Stop {
     Stop::from(Failure {
         timeline: Vec::from_iter(input),
         commands: vec![command],
@@ -173,8 +168,8 @@ fn inputs(trial: &Trial) -> StageResult {
     if got != expected {
         let script = "JSON.stringify(require(process.argv[1]).abi)";
         let command = format!("node -p '{script}' {}", quote(&file.to_string_lossy()));
-        let texts = [&*expected.join(", "), &*got.join(", ")];
-        return Err(failure(None, command, texts, &INPUTS));
+        let expected = expected.join(", ");
+        return Err(failure(None, command, &expected, &got.join(", "), &INPUTS));
     }
     Ok(None)
 }
@@ -281,7 +276,7 @@ impl Execution {
 
     fn fail(&self, expected: &str, rule: &Rule) -> Stop {
         let input = Some(self.input.clone());
-        failure(input, self.command.clone(), [expected, &self.printed], rule)
+        failure(input, self.command.clone(), expected, &self.printed, rule)
     }
 }
 
@@ -456,7 +451,8 @@ impl<'a> Prover<'a> {
         failure(
             self.input.clone(),
             self.command.clone(),
-            [expected, got],
+            expected,
+            got,
             rule,
         )
     }

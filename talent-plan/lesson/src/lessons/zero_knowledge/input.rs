@@ -97,11 +97,12 @@ fn element(name: &str, value: &Value) -> Result<Element, Error> {
 fn path(leaves: &[Value]) -> Result<Changes, Error> {
     const WIDTH: usize = 1 << DEPTH;
 
-    let own = Vec::from_iter((0..leaves.len()).filter(|&index| leaves[index].is_null()));
-    let (&[mut position], true) = (&own[..], leaves.len() <= WIDTH) else {
+    let own_leaves = leaves.iter().filter(|leaf| leaf.is_null()).count();
+    if own_leaves != 1 || leaves.len() > WIDTH {
         let remedy = format!("list up to {WIDTH} leaves, with one `null` in place of your own");
         return Err(format!("cannot read `{LEAVES}`: {remedy}").into());
-    };
+    }
+    let mut position = leaves.iter().take_while(|leaf| !leaf.is_null()).count();
 
     // No sibling on the path depends on the prover's own leaf.
     let mut level = vec![Element::ZERO; WIDTH];

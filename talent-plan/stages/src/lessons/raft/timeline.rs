@@ -270,7 +270,8 @@ fn describe_message(from: &Value, message: &Value) -> String {
                 text += &match entries.len() as u64 {
                     0 => " no entries".to_owned(),
                     count => {
-                        let [first, last] = [1, count].map(|n| previous.saturating_add(n));
+                        let first = previous.saturating_add(1);
+                        let last = previous.saturating_add(count);
                         format!(" entries={first}..={last}")
                     }
                 };
