@@ -240,8 +240,8 @@ pub(crate) fn read_labelled_r1cs(path: &Path) -> Result<(R1cs, r1cs::Labels), Cl
 
 /// Reads the witness generator `NAME_js/NAME.wasm`, and the names of its inputs from `NAME.sym` if
 /// this file exists. The program prints the output of circom's `log()`.
-pub(crate) fn read_calculator(path: &Path) -> Result<Calculator, CliError> {
-    let read = |bytes| Calculator::new(bytes, Limits::default());
+pub(crate) fn read_calculator(path: &Path, limits: Limits) -> Result<Calculator, CliError> {
+    let read = |bytes| Calculator::new(bytes, limits);
     let bytes = paths::read(path)?;
     let calculator = parse(path, &bytes, Kind::WitnessProgram, read)?.with_log(print_log);
 

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use ark_bn254::Fr;
-use circom::Calculator;
+use circom::{Calculator, Limits};
 use proof::files::wtns;
 use zeroize::Zeroizing;
 use zk_program::{Circuit, Program, WitnessError};
@@ -69,7 +69,7 @@ impl Source {
             Self::BuiltIn(statement) => Ok(statement.program()?),
             Self::R1cs(path) => Ok(Box::new(Circom {
                 circuit: read_circuit(&path)?,
-                calculator: read_calculator(&require_wasm(&path)?)?,
+                calculator: read_calculator(&require_wasm(&path)?, Limits::default())?,
             })),
             #[cfg(feature = "noir")]
             Self::Noir(program) => Ok(program),

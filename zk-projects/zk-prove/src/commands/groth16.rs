@@ -1,11 +1,13 @@
 //! `groth16` and `wtns`: prove and verify with the files of any circuit.
 
 use std::path::Path;
+use std::thread;
 use std::time::Instant;
 
 use application::{checked_keys, milliseconds};
 use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
+use circom::Limits;
 use proof::files::json::{write_proof, write_public};
 use proof::files::wtns;
 use proof::key::Origin;
@@ -29,14 +31,14 @@ pub(super) fn run(command: Groth16, output: Output) -> Result<CommandStatus, Cli
     match command {
         Groth16::Setup { r1cs, ptau, out } => initial_key(&r1cs, &ptau, &out, output),
         Groth16::Prove { zkey, wtns, out } => {
-            prove(&zkey, &formats::read_witness(&wtns)?, &out, output)
+            prove(&zkey, || formats::read_witness(&wtns), &out, output)
         }
         Groth16::Fullprove {
             input,
             wasm,
             zkey,
             out,
-        } => prove(&zkey, &compute_witness(&wasm, &input)?, &out, output),
+        } => prove(&zkey, || compute_witness(&wasm, &input), &out, output),
         Groth16::Verify {
             vkey,
             public,
@@ -58,9 +60,8 @@ pub(super) fn wtns(command: Wtns, output: Output) -> Result<CommandStatus, CliEr
 }
 
 fn compute_witness(wasm: &Path, input: &Path) -> Result<Zeroizing<Vec<Fr>>, CliError> {
-    let calculator = read_calculator(wasm)?;
+    let calculator = read_calculator(wasm, Limits::default())?;
     let inputs = formats::read_input_signals(input)?;
-    let _spinner = Bar::spinner("computing the witness");
     calculator.witness(&inputs).map_err(CliError::file(wasm))
 }
 
@@ -71,9 +72,12 @@ fn write_witness(
     output: Output,
 ) -> Result<CommandStatus, CliError> {
     let target = Target::new(wtns, Kind::Witness)?;
+
+    let spinner = Bar::spinner("computing the witness");
     let began = Instant::now();
     let wires = compute_witness(wasm, input)?;
     let time = milliseconds(began.elapsed());
+    drop(spinner);
 
     let mut bytes = Zeroizing::new(Vec::new());
     wtns::write(&wires, &mut *bytes).map_err(CliError::io("write", wtns))?;
@@ -111,10 +115,10 @@ fn check_witness(r1cs: &Path, wtns: &Path, output: Output) -> Result<CommandStat
     Ok(CommandStatus::from_accepted(reason.is_none()))
 }
 
-/// Creates a proof with the key at `path`.
+/// Creates a proof with the key at `path`. Checks the key while `witness` returns the wires.
 fn prove(
     path: &Path,
-    wires: &[Fr],
+    witness: impl FnOnce() -> Result<Zeroizing<Vec<Fr>>, CliError>,
     out: &ProofTargets,
     output: Output,
 ) -> Result<CommandStatus, CliError> {
@@ -131,15 +135,27 @@ fn prove(
     let bytes = paths::map(path)?;
     let release = |range| bytes.release(range);
     let key = formats::parse_key_file(path, &bytes)?.with_release(&release);
-    let checked = checked_keys().check_subgroup(&key);
-    checked.map_err(CliError::file(path))?;
-    let loaded = Instant::now();
+    let check_key = || {
+        checked_keys()
+            .check_subgroup(&key)
+            .map(|()| began.elapsed())
+    };
 
-    let proof = prove_from_file(&key, wires, &mut OsRng).map_err(|error| match error {
+    let (wires, witness_time, checked) = thread::scope(|scope| {
+        let checking = scope.spawn(check_key);
+        let began = Instant::now();
+        (witness(), began.elapsed(), checking.join())
+    });
+    let wires = wires?;
+    let checked = checked.expect("the checks of a key do not panic");
+    let loading = checked.map_err(CliError::file(path))?;
+
+    let began = Instant::now();
+    let proof = prove_from_file(&key, &wires, &mut OsRng).map_err(|error| match error {
         ProveError::Key(error) => CliError::file(path)(error),
         other => other.into(),
     })?;
-    let proved = Instant::now();
+    let proving = began.elapsed();
     drop(spinner);
 
     let count = key.num_public();
@@ -149,16 +165,17 @@ fn prove(
 
     let proof = out.proof.to_string_lossy();
     let public = out.public.to_string_lossy();
-    let loading = milliseconds(loaded - began);
-    let proving = milliseconds(proved - loaded);
+    let loading = milliseconds(loading);
+    let witness = milliseconds(witness_time);
+    let proving = milliseconds(proving);
     let text = format!(
         "proved and verified: {proof}, {public}\n\
          values that the key makes public: {count}\n\
-         key {loading} ms, proof {proving} ms"
+         key {loading} ms, witness {witness} ms, proof {proving} ms"
     );
     let json = json!({
         "proof": proof, "public": public, "public_input_count": count,
-        "loading_ms": loading, "proving_ms": proving,
+        "loading_ms": loading, "witness_ms": witness, "proving_ms": proving,
     });
     output.report(&text, &json)
 }

@@ -138,6 +138,23 @@ fn witness_program_may_recurse_deeply_but_not_beyond_the_time_limit() {
 
 #[test]
 #[ignore = "needs circom"]
+fn memory_limit_of_the_generator_names_its_option() {
+    // The generator's stack needs 2 MB for this array.
+    let place = project(
+        "var table[50000];\ntable[x[1] % 2] = 1;\nsignal t <-- table[0];\ny <== x[0] * x[1];",
+    );
+    let at = place.path();
+    fs::write(at.join("in.json"), r#"{"x": [1, 2]}"#).unwrap();
+
+    for options in ["--memory-limit 0", "--memory-limit 1 --input in.json"] {
+        let error = ends_with(2, at, &format!("audit my.circom {options}"));
+        assert!(error.contains("raise --memory-limit"), "{error}");
+    }
+    ends_with(1, at, "audit my.circom --input in.json");
+}
+
+#[test]
+#[ignore = "needs circom"]
 fn audit_runs_no_program_of_the_project_and_replaces_only_its_own_report() {
     let place = project("y <== x[0] * x[1];");
     let at = place.path();

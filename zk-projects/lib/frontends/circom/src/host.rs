@@ -4,7 +4,7 @@
 //! Messages are shown on a terminal, so control characters are removed.
 
 use wasmi::errors::{HostError, LinkerError};
-use wasmi::{Caller, Extern, Linker, Module, StoreLimits, WasmParams, WasmResults};
+use wasmi::{Caller, Extern, Linker, Memory, Module, StoreLimits, WasmParams, WasmResults};
 
 use super::{Exception, Log, WORDS, number_from_words};
 
@@ -14,6 +14,8 @@ const MAX_BYTES: usize = 1000;
 const MAX_LINES: usize = 100_000;
 /// circom's exception number for a constraint or an assertion that does not hold.
 const ASSERTION_FAILED: i32 = 4;
+/// circom's exception number for a stack that cannot grow.
+pub(super) const OUT_OF_MEMORY: i32 = 5;
 
 /// The exception that the witness generator threw, passed through the interpreter.
 #[derive(Debug)]
@@ -31,6 +33,10 @@ impl HostError for Thrown {}
 #[derive(Default)]
 pub(super) struct Host {
     pub(super) limits: StoreLimits,
+    /// Whether the run has a limit of steps.
+    pub(super) counts_steps: bool,
+    /// The generator's memory, once it has started.
+    pub(super) memory: Option<Memory>,
     /// The error messages, one for each line.
     pub(super) message: String,
     log: Option<Log>,

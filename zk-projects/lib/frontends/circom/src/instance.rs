@@ -2,12 +2,13 @@
 
 use ark_bn254::Fr;
 use ark_ff::{BigInt, PrimeField};
-use wasmi::errors::{ErrorKind, InstantiationError};
-use wasmi::{Instance, Module, Store, StoreLimitsBuilder, TypedFunc, WasmParams, WasmResults};
+use ruint::aliases::U256;
+use wasmi::errors::{ErrorKind, InstantiationError, LinkerError};
+use wasmi::{Instance, Store, StoreLimitsBuilder, TypedFunc, WasmParams, WasmResults};
 use zeroize::Zeroize;
 
 use super::host::{Host, linker};
-use super::{CircomError, Limits, Log, WORDS, native, number_from_words, run_error};
+use super::{Calculator, CircomError, Limits, WORDS, native, number_from_words, run_error};
 
 /// Largest size of a witness generator's table of functions. circom needs one element for each
 /// template.
@@ -21,36 +22,39 @@ pub(super) struct Run {
 }
 
 impl Run {
-    /// Starts the witness generator `module` with new memory and with the given limits.
-    pub(super) fn start(
-        module: &Module,
-        limits: Limits,
-        log: Option<Log>,
-    ) -> Result<Self, CircomError> {
+    /// Starts the witness generator with new memory.
+    pub(super) fn start(calculator: &Calculator) -> Result<Self, CircomError> {
+        let Calculator { module, limits, .. } = calculator;
         let store_limits = StoreLimitsBuilder::new()
-            .memory_size(limits.memory_bytes)
+            .memory_size(limits.memory_bytes.unwrap_or(usize::MAX))
             .memories(1)
             .table_elements(MAX_TABLE_ELEMENTS)
             .instances(1)
             .build();
-        let mut store = Store::new(module.engine(), Host::new(store_limits, log));
+        let mut store = Store::new(module.engine(), Host::new(store_limits, calculator.log));
         store.limiter(|host| &mut host.limits);
-        store.set_fuel(limits.steps).map_err(CircomError::Program)?;
+        if let Some(steps) = limits.steps {
+            store.set_fuel(steps).map_err(CircomError::Program)?;
+            store.data_mut().counts_steps = true;
+        }
 
-        let linker = linker(module).map_err(|error| CircomError::Program(error.into()))?;
+        let unlinkable = |error: LinkerError| CircomError::Program(error.into());
+        let mut linker = linker(module).map_err(unlinkable)?;
+        native::define(&mut linker, calculator.initializers.clone()).map_err(unlinkable)?;
+
         let instance = linker.instantiate_and_start(&mut store, module);
         let instance = instance.map_err(|error| match error.kind() {
             ErrorKind::Instantiation(InstantiationError::FailedToInstantiateMemory(_)) => {
-                CircomError::TooLarge(limits.memory_bytes)
+                limits.memory_error()
             }
             _ => CircomError::Program(error),
         })?;
-        native::install(&mut store, instance).map_err(CircomError::Program)?;
+        store.data_mut().memory = instance.get_memory(&store, "memory");
 
         Ok(Self {
             store,
             instance,
-            limits,
+            limits: *limits,
         })
     }
 
@@ -114,7 +118,8 @@ impl Run {
         for wire in 0..count {
             get.call(&mut self.store, wire)
                 .map_err(|error| run_error(error, self.limits, ""))?;
-            let number = native::read(self.memory(), shared).and_then(Fr::from_bigint);
+            let bytes = self.memory().get(shared as usize..);
+            let number = bytes.and_then(<[u8]>::first_chunk).and_then(wire_value);
             let invalid = || CircomError::Damaged(format!("wire {wire} is not a field element"));
             wires.push(number.ok_or_else(invalid)?);
         }
@@ -123,7 +128,7 @@ impl Run {
 
     /// Returns the witness generator's memory, which is empty if the program does not export it.
     pub(super) fn memory(&mut self) -> &mut [u8] {
-        match self.instance.get_memory(&self.store, "memory") {
+        match self.store.data().memory {
             Some(memory) => memory.data_mut(&mut self.store),
             None => &mut [],
         }
@@ -133,4 +138,9 @@ impl Run {
     pub(super) fn wipe(mut self) {
         self.memory().zeroize();
     }
+}
+
+/// Converts a little-endian integer, or returns `None` if it is not below r.
+fn wire_value(bytes: &[u8; 32]) -> Option<Fr> {
+    Fr::from_bigint(BigInt(U256::from_le_bytes(*bytes).into_limbs()))
 }

@@ -2,12 +2,14 @@
 //! that circom 2 emits with the R1CS.
 //!
 //! An interpreter (`wasmi`) runs the generator with the calling convention of the JavaScript
-//! wrapper that circom emits. Native code replaces the generator's field arithmetic.
+//! wrapper that circom emits. The generator is patched first, so that native code does its field
+//! arithmetic.
 //!
 //! Before the generator runs, the crate checks that each input signal is present once and has as
-//! many values as the circuit declares. The generator is sandboxed: its steps and memory are
-//! limited, and it has no access to files or the network. The output of circom's `log()` may be
-//! secret, so it is dropped unless the caller asks for it. The memory is zeroised afterwards.
+//! many values as the circuit declares. The generator is sandboxed: it has no access
+//! to files or the network, and [`Limits`] can bound its steps and memory. The output of circom's
+//! `log()` may be secret, so it is dropped unless the caller asks for it. The memory is zeroised
+//! afterwards.
 //!
 //! The crate does not check that the witness satisfies the constraints: the prover does that by
 //! verifying its own proof. It accepts generators from circom 2.0.0 to 2.2.3, and rejects those of
@@ -25,14 +27,17 @@
 //!
 //! A name is passed as its 64-bit FNV-1a hash, in two halves.
 
+mod element;
 mod host;
 mod input;
 mod instance;
 mod names;
 mod native;
+mod patch;
 mod sizes;
 
 use std::fmt;
+use std::sync::Arc;
 
 use ark_bn254::Fr;
 use ark_ff::{BigInt, PrimeField};
@@ -43,11 +48,15 @@ use zk_program::{Circuit, Program, WitnessError};
 pub use self::input::{Inputs, read_inputs};
 pub use self::names::template_names;
 
+use self::element::ELEMENT_BYTES;
 use self::instance::Run;
+use self::native::Initializer;
 use self::sizes::{InputSizes, halves_of_hash};
 
 /// Number of 32-bit words in a field element.
 const WORDS: usize = 8;
+/// Size of a page of WebAssembly's memory.
+const PAGE_BYTES: u64 = 1 << 16;
 /// Largest number of nested calls in a witness generator.
 const MAX_CALL_DEPTH: usize = 100_000;
 /// Largest size of the local variables of these calls.
@@ -56,22 +65,20 @@ const MAX_STACK_BYTES: usize = 64 << 20;
 /// A function that receives each line that a circuit writes with `log()`.
 pub type Log = fn(&str);
 
-/// The limits for memory and time of a witness generator.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// Limits for a witness generator that may be hostile. The default has none.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
-    /// Maximum size of the witness generator's memory, and of the witness, in bytes.
-    pub memory_bytes: usize,
+    /// Maximum size of the witness generator's memory, in bytes. The witness is smaller.
+    pub memory_bytes: Option<usize>,
     /// Maximum number of steps of the interpreter, about one for each instruction.
-    pub steps: u64,
+    pub steps: Option<u64>,
 }
 
-impl Default for Limits {
-    /// Returns limits of 1 GiB and 10^11 steps, which take minutes.
-    fn default() -> Self {
-        Self {
-            memory_bytes: 1 << 30,
-            steps: 100_000_000_000,
-        }
+impl Limits {
+    /// Returns the error for a generator that did not get the memory that it asked for.
+    fn memory_error(self) -> CircomError {
+        self.memory_bytes
+            .map_or(CircomError::OutOfMemory, CircomError::TooLarge)
     }
 }
 
@@ -134,8 +141,14 @@ pub enum CircomError {
     #[error("the witness generator did not end within {0} steps")]
     TooLong(u64),
     /// The witness generator needs more memory than the limit. Contains the limit in bytes.
-    #[error("the witness generator needs more than {0} bytes of memory")]
+    #[error("the witness generator needs more than {} MiB of memory", .0 >> 20)]
     TooLarge(usize),
+    /// The witness generator needs more memory than the machine has, or than WebAssembly can
+    /// address.
+    #[error(
+        "the witness generator ran out of memory. WebAssembly can address 4 GiB: for a larger circuit, compute the .wtns file with the program from `circom --c`"
+    )]
+    OutOfMemory,
     /// The calls of the witness generator are nested too deeply.
     #[error("the witness generator has too many nested calls")]
     TooDeep,
@@ -168,6 +181,7 @@ impl std::error::Error for Exception {}
 #[derive(Debug)]
 pub struct Calculator {
     module: Module,
+    initializers: Arc<[Initializer]>,
     limits: Limits,
     /// Names of the main component's signals, if they are known.
     signals: Vec<String>,
@@ -187,16 +201,24 @@ impl Calculator {
         }
 
         let mut config = wasmi::Config::default();
-        config.consume_fuel(true).allow_start_fn(false);
+        config.consume_fuel(limits.steps.is_some());
+        config.allow_start_fn(false);
         config.set_max_recursion_depth(MAX_CALL_DEPTH);
         config.set_max_stack_height(MAX_STACK_BYTES);
         let engine = Engine::new(&config);
 
         // If the patch fails or gives an invalid module, the original program runs, only slower.
-        let patched = native::patch(wasm).and_then(|wasm| Module::new(&engine, wasm).ok());
-        let module = patched
-            .map_or_else(|| Module::new(&engine, wasm), Ok)
-            .map_err(|error| CircomError::Damaged(error.to_string()))?;
+        let patched = patch::patch(wasm).and_then(|patched| {
+            let module = Module::new(&engine, &patched.wasm).ok()?;
+            Some((module, patched.initializers))
+        });
+        let (module, initializers) = match patched {
+            Some(patched) => patched,
+            None => match Module::new(&engine, wasm) {
+                Ok(module) => (module, Vec::new()),
+                Err(error) => return Err(CircomError::Damaged(error.to_string())),
+            },
+        };
 
         // Only the programs of circom 1 have this function.
         if module.get_export("getSignalOffset32").is_some() {
@@ -205,6 +227,7 @@ impl Calculator {
 
         Ok(Self {
             module,
+            initializers: initializers.into(),
             limits,
             signals: Vec::new(),
             log: None,
@@ -227,13 +250,30 @@ impl Calculator {
         Self { log, ..self }
     }
 
+    /// Checks that the memory that the generator declares is within the limit. Otherwise every
+    /// call of [`Self::witness`] fails.
+    ///
+    /// # Errors
+    ///
+    /// [`CircomError::TooLarge`].
+    pub fn check_memory(&self) -> Result<(), CircomError> {
+        let memory = self.module.get_export("memory");
+        let pages = memory.and_then(|export| Some(export.memory()?.minimum()));
+        let declared = pages.unwrap_or(0) * PAGE_BYTES;
+
+        match self.limits.memory_bytes {
+            Some(limit) if declared > limit as u64 => Err(CircomError::TooLarge(limit)),
+            _ => Ok(()),
+        }
+    }
+
     /// Computes the values of all wires. The first wire is the constant 1.
     ///
     /// # Errors
     ///
     /// [`CircomError`].
     pub fn witness(&self, inputs: &Inputs) -> Result<Zeroizing<Vec<Fr>>, CircomError> {
-        let mut program = Run::start(&self.module, self.limits, self.log)?;
+        let mut program = Run::start(self)?;
         let wires = self.run(&mut program, inputs);
         program.wipe();
         wires
@@ -266,9 +306,11 @@ impl Calculator {
         let count = program
             .call::<_, i32>("getWitnessSize", ())?
             .cast_unsigned();
-        let bytes = count as usize * size_of::<Fr>();
-        if bytes > self.limits.memory_bytes {
-            return Err(CircomError::TooLarge(self.limits.memory_bytes));
+        // Each wire is a signal in the generator's memory.
+        if count as usize > program.memory().len() / ELEMENT_BYTES {
+            return Err(CircomError::Damaged(format!(
+                "it cannot have {count} wires"
+            )));
         }
 
         // Reserve the full capacity at once: a vector that grows would leave copies of secrets in
@@ -335,13 +377,16 @@ fn check_inputs(program: &mut Run, inputs: &Inputs, signals: &[String]) -> Resul
 /// stopped.
 fn run_error(error: wasmi::Error, limits: Limits, message: &str) -> CircomError {
     if let Some(&host::Thrown(exception)) = error.downcast_ref::<host::Thrown>() {
+        if exception == Exception::Other(host::OUT_OF_MEMORY) {
+            return limits.memory_error();
+        }
         return CircomError::Refused {
             exception,
             message: message.trim().to_owned(),
         };
     }
     match error.as_trap_code() {
-        Some(TrapCode::OutOfFuel) => CircomError::TooLong(limits.steps),
+        Some(TrapCode::OutOfFuel) => CircomError::TooLong(limits.steps.unwrap_or(u64::MAX)),
         Some(TrapCode::StackOverflow) => CircomError::TooDeep,
         _ => CircomError::Failed(error),
     }

@@ -1,8 +1,26 @@
-//! The names of a circuit's templates and of its main signals, for messages.
+//! The names of a witness generator's functions, of a circuit's templates and of its main signals.
 
 use std::collections::BTreeMap;
 
-use crate::native::function_names;
+use wasmparser::{KnownCustom, Name, Parser, Payload};
+
+/// Returns the index and the name of each function, from the custom section `name`. Returns `None`
+/// if `wasm` is malformed or has no names.
+pub(super) fn function_names(wasm: &[u8]) -> Option<Vec<(u32, &str)>> {
+    for payload in Parser::new(0).parse_all(wasm) {
+        if let Payload::CustomSection(section) = payload.ok()?
+            && let KnownCustom::Name(parts) = section.as_known()
+        {
+            for part in parts {
+                if let Name::Function(names) = part.ok()? {
+                    let names = names.into_iter().map(Result::ok);
+                    return names.map(|one| Some((one?.index, one?.name))).collect();
+                }
+            }
+        }
+    }
+    None
+}
 
 /// Returns the name of each instance of a template, by the number that the third column of the
 /// `.sym` file contains. The result is empty if the witness generator `wasm` contains no names.

@@ -10,7 +10,7 @@ use wasm_encoder::{Encode, RawSection, SectionId};
 use super::*;
 use proof::files::{r1cs, wtns};
 
-pub(crate) fn golden(file: &str) -> Vec<u8> {
+fn golden(file: &str) -> Vec<u8> {
     let path = format!("../../../proof/tests/golden/ranges/{file}");
     fs::read(&path).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
@@ -198,8 +198,8 @@ fn weighted(wasm: &[u8], inputs: &str) -> Result<Vec<Fr>, CircomError> {
 }
 
 const GOOD_INPUTS: &str = r#""values":[4,5],"limit":10"#;
-const CIRCOM_2_0_3: &[u8] = include_bytes!("../golden/weighted-2.0.3.wasm");
-const CIRCOM_2_0_8: &[u8] = include_bytes!("../golden/labelled-2.0.8.wasm");
+pub(crate) const CIRCOM_2_0_3: &[u8] = include_bytes!("../golden/weighted-2.0.3.wasm");
+pub(crate) const CIRCOM_2_0_8: &[u8] = include_bytes!("../golden/labelled-2.0.8.wasm");
 
 /// Returns programs of old releases. The first is like one of circom 2.0.0, which has no function
 /// `getInputSize`.
@@ -295,8 +295,8 @@ const LOOP_FOREVER: &[u8] = &[0x03, 0x40, 0x0c, 0, 0x0b, 0x00, 0x0b];
 
 fn witness_error(wasm: &[u8]) -> CircomError {
     let limits = Limits {
-        memory_bytes: 1 << 20,
-        steps: 1_000_000,
+        memory_bytes: Some(1 << 20),
+        steps: Some(1_000_000),
     };
     let calculator = Calculator::new(wasm, limits).expect("it is a program");
     calculator
@@ -325,6 +325,14 @@ fn witness_program_that_needs_too_much_memory_is_refused() {
     // With less memory the program starts, but is refused because it lacks circom's functions.
     let error = witness_error(&program(RETURN_TWO, Imports::Nothing, 16));
     assert!(matches!(error, CircomError::Program(_)), "{error}");
+}
+
+#[test]
+fn generator_without_limits_gets_the_memory_that_it_declares() {
+    let large = program(RETURN_ONE, Imports::Nothing, 17 << 10);
+    let calculator = Calculator::new(&large, Limits::default()).expect("it is a program");
+    let result = calculator.witness(&read_inputs(b"{}").expect("empty"));
+    assert!(matches!(result, Err(CircomError::Version(1))), "{result:?}");
 }
 
 #[test]

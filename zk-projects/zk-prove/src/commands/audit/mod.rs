@@ -96,6 +96,9 @@ pub(crate) struct Audit {
     /// Time limit per circuit, including compilation. After it, the audit reports partial results
     #[arg(long, value_name = "SECONDS", default_value_t = 600)]
     time_limit: u32,
+    /// Memory limit of a circuit's witness generator
+    #[arg(long, value_name = "MIB", default_value_t = 1024)]
+    memory_limit: u16,
     /// Include path for the .circom file; may be repeated. Each `node_modules` above the file is
     /// searched too
     #[arg(short, long, value_name = "DIRECTORY")]
@@ -397,17 +400,13 @@ fn audit(
 }
 
 fn audit_r1cs(path: &Path, job: &Job<'_>) -> Result<Report, CliError> {
-    let Job {
-        arguments,
-        deadline,
-        ..
-    } = *job;
+    let arguments = job.arguments;
     let (circuit, labels) = read_labelled_r1cs(path)?;
     let usual_input = job.path.with_extension("input.json");
     let witness = match (&arguments.input, &arguments.wtns) {
-        (Some(input), _) => Some(witness::for_input(path, input, deadline)?),
+        (Some(input), _) => Some(witness::for_input(path, input, job)?),
         (_, Some(wtns)) => Some(read_witness(wtns)?),
-        _ if usual_input.exists() => Some(witness::for_input(path, &usual_input, deadline)?),
+        _ if usual_input.exists() => Some(witness::for_input(path, &usual_input, job)?),
         _ => None,
     };
 
@@ -433,7 +432,7 @@ fn audit_r1cs(path: &Path, job: &Job<'_>) -> Result<Report, CliError> {
         ..AuditOptions::default()
     };
 
-    let program = witness::program(path, &circuit, &options.names, deadline)?;
+    let program = witness::program(path, &circuit, &options.names, job)?;
     let witness = witness.as_deref().map(Vec::as_slice);
     let program = program.as_ref().map(|run| run as &WitnessProgram<'_>);
     let mut report = audit(&circuit, &options, witness, program, job)?;

@@ -13,6 +13,7 @@ use circuit_audit::Answer;
 use proof::r1cs::R1cs;
 use zeroize::Zeroizing;
 
+use super::Job;
 use crate::error::CliError;
 use crate::formats::{read_calculator, read_input_signals};
 use crate::progress::Bar;
@@ -27,16 +28,32 @@ const STEPS_PER_WIRE: u64 = 20_000;
 pub(super) fn for_input(
     r1cs: &Path,
     input: &Path,
-    deadline: Instant,
+    job: &Job<'_>,
 ) -> Result<Zeroizing<Vec<Fr>>, CliError> {
-    let calculator = Arc::new(read_calculator(&source::require_wasm(r1cs)?)?);
+    let calculator = read_calculator(&source::require_wasm(r1cs)?, memory_limit(job))?;
     let inputs = read_input_signals(input)?;
 
     let _spinner = Bar::spinner("computing the witness");
     let too_late =
         || Error::new("the time limit stopped the witness generator: raise --time-limit");
-    let result = run_until(deadline, calculator, inputs).ok_or_else(too_late)?;
-    result.map_err(CliError::file(input))
+    let result = run_until(job.deadline, Arc::new(calculator), inputs).ok_or_else(too_late)?;
+    result.map_err(error_in(input))
+}
+
+/// Returns the limit of `--memory-limit`: an audited circuit often comes from a stranger.
+fn memory_limit(job: &Job<'_>) -> Limits {
+    Limits {
+        memory_bytes: Some(usize::from(job.arguments.memory_limit) << 20),
+        steps: None,
+    }
+}
+
+/// Like [`CliError::file`], but names the option if the generator has reached the memory limit.
+fn error_in(path: &Path) -> impl FnOnce(CircomError) -> CliError {
+    move |error| match error {
+        CircomError::TooLarge(_) => Error::new(format!("{error}: raise --memory-limit")).into(),
+        _ => CliError::file(path)(error),
+    }
 }
 
 /// Returns the witness generator beside `r1cs`, or `None` if there is none or an input has no name.
@@ -44,7 +61,7 @@ pub(super) fn program(
     r1cs: &Path,
     circuit: &R1cs,
     names: &BTreeMap<u32, String>,
-    deadline: Instant,
+    job: &Job<'_>,
 ) -> Result<Option<impl Fn(&[Fr]) -> Answer + use<>>, CliError> {
     let path = source::wasm_path(r1cs);
     if !path.exists() {
@@ -52,11 +69,13 @@ pub(super) fn program(
     }
 
     let limits = Limits {
-        steps: BASE_STEPS + STEPS_PER_WIRE * u64::from(circuit.wires),
-        ..Limits::default()
+        steps: Some(BASE_STEPS + STEPS_PER_WIRE * u64::from(circuit.wires)),
+        ..memory_limit(job)
     };
     let calculator = Calculator::new(&paths::map(&path)?, limits);
-    let calculator = Arc::new(calculator.map_err(CliError::file(&path))?);
+    let calculator = calculator.map_err(CliError::file(&path))?;
+    calculator.check_memory().map_err(error_in(&path))?;
+    let calculator = Arc::new(calculator);
 
     // The program takes whole arrays, so the wire `main.path[2][0]` belongs to the signal `path`.
     let signal = |wire: u32| {
@@ -76,6 +95,7 @@ pub(super) fn program(
         return Ok(None);
     };
 
+    let deadline = job.deadline;
     Ok(Some(move |values: &[Fr]| {
         let mut inputs: BTreeMap<String, Vec<Fr>> = BTreeMap::new();
         for (signal, value) in signals.iter().zip(values) {

@@ -1,0 +1,437 @@
+//! Rewrites the calls of the field library in one function.
+//!
+//! circom keeps even loop counters and indexes in field elements, and a call of a native function
+//! costs as much as 40 instructions. So three kinds of code avoid such calls:
+//!
+//! - Copies, comparisons, sums and products get an inline fast path for short operands.
+//! - A sequence of constants that initialises variables becomes one [`Initializer`].
+//! - A loop that copies an array becomes one `memory.copy`.
+//!
+//! Nearly every operand is a local plus a constant. The rewriter keeps such values on a symbolic
+//! stack instead of emitting them, so that the fast paths can use the constant as a load's offset.
+
+use std::mem;
+
+use wasm_encoder::{BlockType, Encode, InstructionSink, MemArg, ValType};
+use wasmparser::{FunctionBody, Operator};
+
+use super::{Functions, Reader, append};
+use crate::element::{ELEMENT_BYTES, FLAGS_OFFSET};
+use crate::native::{Assignment, Initializer, NATIVE, Native};
+
+/// Number of assignments from which one native call is faster than inline copies.
+const MIN_INITIALIZER: usize = 6;
+/// The size of an element, as an operand.
+const ELEMENT: i32 = ELEMENT_BYTES as i32;
+
+/// Returns the encoding of the rewritten `body`, or `None` if it is malformed. Adds the function's
+/// initializers to `initializers`.
+pub(super) fn rewrite(
+    body: &FunctionBody<'_>,
+    parameters: u32,
+    functions: &Functions,
+    initializers: &mut Vec<Initializer>,
+) -> Option<Vec<u8>> {
+    let mut locals = parameters;
+    for declaration in body.get_locals_reader().ok()? {
+        let (count, _) = declaration.ok()?;
+        locals = locals
+            .checked_add(count)
+            .filter(|sum| *sum <= u16::MAX.into())?;
+    }
+
+    let mut reader = Reader::new(body)?;
+    let declarations = &body.as_bytes()[..body.as_bytes().len() - reader.rest.len()];
+
+    let mut rewriter = Rewriter {
+        functions,
+        initializers,
+        code: Vec::new(),
+        stack: Vec::new(),
+        frame: 0,
+        assignments: Vec::new(),
+        wide_local: locals,
+        live_temporaries: 0,
+        temporaries: 0,
+    };
+    while !reader.rest.is_empty() {
+        rewriter.step(&mut reader)?;
+    }
+
+    let added = [(1, ValType::I64), (rewriter.temporaries, ValType::I32)].map(|(count, kind)| {
+        let mut declaration = Vec::new();
+        count.encode(&mut declaration);
+        kind.encode(&mut declaration);
+        declaration
+    });
+    Some([append(declarations, &added)?, rewriter.code].concat())
+}
+
+/// A value whose instructions are not emitted yet: a constant, plus the value of a local if any.
+#[derive(Clone, Copy)]
+struct Value {
+    local: Option<u32>,
+    offset: i32,
+}
+
+impl Value {
+    fn constant(offset: i32) -> Self {
+        Self {
+            local: None,
+            offset,
+        }
+    }
+
+    fn local(index: u32) -> Self {
+        Self {
+            local: Some(index),
+            offset: 0,
+        }
+    }
+
+    /// Pushes the value.
+    fn push(self, code: &mut InstructionSink<'_>) {
+        match (self.local, self.offset) {
+            (None, offset) => code.i32_const(offset),
+            (Some(local), 0) => code.local_get(local),
+            (Some(local), offset) => code.local_get(local).i32_const(offset).i32_add(),
+        };
+    }
+
+    /// Pushes a base address, and returns the argument with which a load or a store then reaches
+    /// the byte `field` of the element at this address.
+    fn address(self, field: usize, code: &mut InstructionSink<'_>) -> MemArg {
+        let mut offset = field as u64;
+        match (self.local, u32::try_from(self.offset)) {
+            (Some(local), Ok(distance)) => {
+                code.local_get(local);
+                offset += u64::from(distance);
+            }
+            _ => self.push(code),
+        }
+        MemArg {
+            offset,
+            align: 0,
+            memory_index: 0,
+        }
+    }
+
+    /// Pushes the flags of the element at this address. They are negative if it is long.
+    fn load_flags(self, code: &mut InstructionSink<'_>) {
+        let flags = self.address(FLAGS_OFFSET, code);
+        code.i32_load(flags);
+    }
+}
+
+struct Rewriter<'a> {
+    functions: &'a Functions,
+    initializers: &'a mut Vec<Initializer>,
+    code: Vec<u8>,
+    /// The top of the operand stack. The values below it are on WebAssembly's own stack.
+    stack: Vec<Value>,
+    /// Assignments that are not emitted yet, and the local with the address of their stack frame.
+    assignments: Initializer,
+    frame: u32,
+    /// An added local of type `i64`. The temporaries, of type `i32`, follow it.
+    wide_local: u32,
+    /// Number of the temporaries to which `stack` may refer.
+    live_temporaries: u32,
+    /// Number of the temporaries that the function needs.
+    temporaries: u32,
+}
+
+impl Rewriter<'_> {
+    /// Rewrites the next operator, or the array copy that begins with it.
+    fn step(&mut self, reader: &mut Reader<'_>) -> Option<()> {
+        if self.stack.is_empty() && self.assignments.is_empty() {
+            self.live_temporaries = 0;
+        }
+
+        let (operator, bytes) = reader.next_operator()?;
+        match operator {
+            Operator::I32Const { value } => self.stack.push(Value::constant(value)),
+            Operator::LocalGet { local_index } => self.stack.push(Value::local(local_index)),
+            Operator::I32Add if self.stack.len() >= 2 => self.add(),
+            Operator::I32Mul if self.stack.len() >= 2 => self.multiply(),
+            Operator::Call { function_index } => self.call(function_index),
+            Operator::Block { .. } if self.array_copy(reader).is_some() => {}
+            _ => {
+                self.flush();
+                self.code.extend(bytes);
+            }
+        }
+        Some(())
+    }
+
+    /// Emits the pending assignments, and returns a sink for the instructions that follow them.
+    fn sink(&mut self) -> InstructionSink<'_> {
+        let assignments = mem::take(&mut self.assignments);
+        if assignments.len() >= MIN_INITIALIZER {
+            InstructionSink::new(&mut self.code)
+                .local_get(self.frame)
+                .i32_const(self.initializers.len() as i32)
+                .call(self.functions.initialize());
+            self.initializers.push(assignments);
+        } else {
+            for Assignment { variable, constant } in assignments {
+                let target = Value {
+                    local: Some(self.frame),
+                    offset: variable.cast_signed(),
+                };
+                self.inline_copy(target, Value::constant(constant.cast_signed()));
+            }
+        }
+        InstructionSink::new(&mut self.code)
+    }
+
+    /// Moves the symbolic stack to WebAssembly's stack. This must precede each operator that the
+    /// rewriter does not model, because it could pop a value, change a local or jump.
+    fn flush(&mut self) {
+        let mut stack = mem::take(&mut self.stack);
+        let code = &mut self.sink();
+        stack.drain(..).for_each(|value| value.push(code));
+        self.stack = stack;
+    }
+
+    fn new_temporary(&mut self) -> u32 {
+        self.live_temporaries += 1;
+        self.temporaries = self.temporaries.max(self.live_temporaries);
+        self.wide_local + self.live_temporaries
+    }
+
+    /// Moves the top of WebAssembly's stack into a temporary.
+    fn spill(&mut self) -> Value {
+        let temporary = self.new_temporary();
+        self.sink().local_set(temporary);
+        Value::local(temporary)
+    }
+
+    /// Pops `N` operands of type `i32`, and returns them in the order in which they were pushed.
+    fn operands<const N: usize>(&mut self) -> [Value; N] {
+        let mut operands = [(); N].map(|()| self.stack.pop().unwrap_or_else(|| self.spill()));
+        operands.reverse();
+        operands
+    }
+
+    /// Emits an instruction with two operands, and returns its result.
+    fn compute(&mut self, operands: [Value; 2], instruction: Instruction) -> Value {
+        let code = &mut self.sink();
+        operands.iter().for_each(|operand| operand.push(code));
+        instruction(code);
+        self.spill()
+    }
+
+    fn add(&mut self) {
+        let [a, b] = self.operands();
+        let sum = match (a.local, b.local) {
+            (Some(_), Some(_)) => self.compute([a, b], |code| code.i32_add()),
+            _ => Value {
+                local: a.local.or(b.local),
+                offset: a.offset.wrapping_add(b.offset),
+            },
+        };
+        self.stack.push(sum);
+    }
+
+    fn multiply(&mut self) {
+        let [a, b] = self.operands();
+        let product = match (a.local, b.local) {
+            (None, None) => Value::constant(a.offset.wrapping_mul(b.offset)),
+            (None, _) if a.offset == 1 => b,
+            _ => self.compute([a, b], |code| code.i32_mul()),
+        };
+        self.stack.push(product);
+    }
+
+    fn call(&mut self, index: u32) {
+        if index == self.functions.copy {
+            return self.copy();
+        }
+        let Some(&position) = self.functions.replaced.get(&index) else {
+            let index = self.functions.renumbered(index);
+            self.flush();
+            self.sink().call(index);
+            return;
+        };
+
+        let function = self.functions.native(position);
+        match NATIVE[position] {
+            (name, Native::Query(_)) => self.query(name, function),
+            (name, Native::Binary(_)) => self.binary(name, function),
+            (_, Native::Unary(_)) => {
+                let operands = self.operands::<2>();
+                call_with(&operands, function, &mut self.sink());
+            }
+            (_, Native::ToLong) => {
+                let operands = self.operands::<1>();
+                call_with(&operands, function, &mut self.sink());
+            }
+        }
+    }
+
+    fn copy(&mut self) {
+        let [target, source] = self.operands();
+        let (Some(frame), None) = (target.local, source.local) else {
+            self.sink();
+            return self.inline_copy(target, source);
+        };
+
+        if frame != self.frame {
+            self.sink();
+            self.frame = frame;
+        }
+        self.assignments.push(Assignment {
+            variable: target.offset.cast_unsigned(),
+            constant: source.offset.cast_unsigned(),
+        });
+    }
+
+    /// Copies only the first 8 bytes of a short element.
+    fn inline_copy(&mut self, target: Value, source: Value) {
+        let code = &mut InstructionSink::new(&mut self.code);
+        let header = source.address(0, code);
+        code.i64_load(header).local_set(self.wide_local);
+        let header = target.address(0, code);
+        code.local_get(self.wide_local).i64_store(header);
+
+        code.local_get(self.wide_local).i64_const(0).i64_lt_s();
+        code.if_(BlockType::Empty);
+        target.push(code);
+        source.push(code);
+        code.i32_const(ELEMENT).memory_copy(0, 0).end();
+    }
+
+    /// Emits `Fr_toInt` or `Fr_isTrue`.
+    fn query(&mut self, name: &str, function: u32) {
+        let [element] = self.operands();
+        let result = self.new_temporary();
+        let code = &mut self.sink();
+
+        let short = element.address(0, code);
+        code.i32_load(short);
+        if name == "Fr_isTrue" {
+            code.i32_const(0).i32_ne();
+        }
+        code.local_set(result);
+
+        element.load_flags(code);
+        code.i32_const(0).i32_lt_s().if_(BlockType::Empty);
+        call_with(&[element], function, code);
+        code.local_set(result).end();
+
+        self.stack.push(Value::local(result));
+    }
+
+    fn binary(&mut self, name: &str, function: u32) {
+        let [result, a, b] = self.operands();
+        let value = self.wide_local;
+        let code = &mut self.sink();
+        let Some(instruction) = short_operator(name) else {
+            return call_with(&[result, a, b], function, code);
+        };
+
+        // A branch to the inner block takes the slow path.
+        code.block(BlockType::Empty).block(BlockType::Empty);
+        a.load_flags(code);
+        b.load_flags(code);
+        code.i32_or().i32_const(0).i32_lt_s().br_if(0);
+
+        for operand in [a, b] {
+            let short = operand.address(0, code);
+            code.i64_load32_s(short);
+        }
+        instruction(code).local_tee(value);
+        code.i64_const(i32::MAX.into()).i64_gt_u().br_if(0);
+
+        // The upper half of the value is 0, and clears the flags.
+        let header = result.address(0, code);
+        code.local_get(value).i64_store(header).br(1).end();
+
+        call_with(&[result, a, b], function, code);
+        code.end();
+    }
+
+    /// Replaces the block that has just begun if it is circom's loop for copying an array.
+    ///
+    /// The loop and `memory.copy` differ only if the target begins within the source, and Circom
+    /// has no slices with which that could be written.
+    fn array_copy(&mut self, reader: &mut Reader<'_>) -> Option<()> {
+        let mut ahead = reader.clone();
+        let mut local_after = |skipped| {
+            let mut operators = std::iter::from_fn(|| ahead.next_operator());
+            match operators.nth(skipped)? {
+                (Operator::LocalGet { local_index }, _) => Some(local_index),
+                _ => None,
+            }
+        };
+        let count = local_after(1)?;
+        let target = local_after(2)?;
+        let source = local_after(0)?;
+
+        let mut expected = Vec::new();
+        let code = &mut InstructionSink::new(&mut expected);
+        code.loop_(BlockType::Empty);
+        code.local_get(count).i32_eqz().br_if(1);
+        code.local_get(target)
+            .local_get(source)
+            .call(self.functions.copy);
+        code.local_get(count)
+            .i32_const(1)
+            .i32_sub()
+            .local_set(count);
+        for address in [target, source] {
+            code.local_get(address)
+                .i32_const(ELEMENT)
+                .i32_add()
+                .local_set(address);
+        }
+        code.br(0).end().end();
+        reader.rest = reader.rest.strip_prefix(&expected[..])?;
+
+        self.flush();
+        let code = &mut self.sink();
+        code.local_get(count)
+            .i32_const(ELEMENT)
+            .i32_mul()
+            .local_set(count);
+        code.local_get(target)
+            .local_get(source)
+            .local_get(count)
+            .memory_copy(0, 0);
+
+        // Leave the locals as the loop would.
+        for address in [target, source] {
+            code.local_get(address)
+                .local_get(count)
+                .i32_add()
+                .local_set(address);
+        }
+        code.i32_const(0).local_set(count);
+        Some(())
+    }
+}
+
+/// Emits an instruction that takes two operands.
+type Instruction = for<'a, 'b> fn(&'a mut InstructionSink<'b>) -> &'a mut InstructionSink<'b>;
+
+/// Returns the instruction that computes an operator for two short operands, all as `i64`. Its
+/// result is valid if it is a non-negative `i32`.
+fn short_operator(name: &str) -> Option<Instruction> {
+    Some(match name {
+        "Fr_add" => |code| code.i64_add(),
+        "Fr_sub" => |code| code.i64_sub(),
+        "Fr_mul" => |code| code.i64_mul(),
+        "Fr_eq" => |code| code.i64_eq().i64_extend_i32_u(),
+        "Fr_neq" => |code| code.i64_ne().i64_extend_i32_u(),
+        "Fr_lt" => |code| code.i64_lt_s().i64_extend_i32_u(),
+        "Fr_leq" => |code| code.i64_le_s().i64_extend_i32_u(),
+        "Fr_gt" => |code| code.i64_gt_s().i64_extend_i32_u(),
+        "Fr_geq" => |code| code.i64_ge_s().i64_extend_i32_u(),
+        _ => return None,
+    })
+}
+
+fn call_with(arguments: &[Value], function: u32, code: &mut InstructionSink<'_>) {
+    arguments.iter().for_each(|argument| argument.push(code));
+    code.call(function);
+}
