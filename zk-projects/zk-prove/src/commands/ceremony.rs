@@ -33,6 +33,11 @@ struct Report {
     /// All contributions of a valid file, to be compared with the published hashes.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     history: Vec<Contributor>,
+    /// The published name of valid powers of tau, if they are a known public file.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    public_file: Option<&'static str>,
+    #[serde(skip)]
+    provenance: Option<String>,
     #[serde(skip)]
     summary: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -72,6 +77,15 @@ impl Report {
         }
     }
 
+    /// Adds to a positive verdict whether the `.ptau` file with the content `powers` is public.
+    fn with_provenance(mut self, powers: &[u8]) -> Self {
+        if self.accepted == Some(true) {
+            self.public_file = powers::public_name(powers);
+            self.provenance = Some(provenance(self.public_file));
+        }
+        self
+    }
+
     fn print(&self, output: Output) -> Result<CommandStatus, CliError> {
         output.print(self)?;
         Ok(CommandStatus::from_accepted(self.accepted != Some(false)))
@@ -99,7 +113,19 @@ impl fmt::Display for Report {
         for contributor in &self.history {
             write!(out, "{contributor}")?;
         }
-        Ok(())
+        match &self.provenance {
+            Some(provenance) => writeln!(out, "{provenance}"),
+            None => Ok(()),
+        }
+    }
+}
+
+/// Says how far valid powers of tau can be trusted. `public_name` is the result of
+/// [`powers::public_name`].
+pub(super) fn provenance(public_name: Option<&str>) -> String {
+    match public_name {
+        Some(name) => format!("The powers of tau are {name}, from the public ceremony Perpetual Powers of Tau."),
+        None => "The powers of tau are not one of the public files that zk-prove knows. Use them only if `zk-prove powersoftau verify` accepts them, and you trust one of their contributors.".to_owned(),
     }
 }
 
@@ -171,17 +197,21 @@ pub(super) fn ptau(command: Ptau, output: Output) -> Result<CommandStatus, CliEr
             })?;
             Report::new(&out, "prepared for phase 2", file.contributions().len())
         }
-        Ptau::Verify { file } => {
-            let bytes = paths::map(&file)?;
-            let powers = parse_powers(&file, &bytes)?;
-            let verdict = powers::verify(&powers, &mut OsRng, &bar);
-            let verdict = verdict.map_err(|error| error.to_string());
-            Report::verdict(&file, Contributor::of_powers(&powers), verdict)
-        }
+        Ptau::Verify { file } => verify_powers(&file, &bar)?,
     };
 
     drop(bar);
     report.print(output)
+}
+
+fn verify_powers(file: &Path, bar: &Bar) -> Result<Report, CliError> {
+    let bytes = paths::map(file)?;
+    let powers = parse_powers(file, &bytes)?;
+    let verdict = powers::verify(&powers, &mut OsRng, bar);
+    let verdict = verdict.map_err(|error| error.to_string());
+
+    let report = Report::verdict(file, Contributor::of_powers(&powers), verdict);
+    Ok(report.with_provenance(&bytes))
 }
 
 /// Creates the key with which phase 2 begins.
@@ -249,7 +279,7 @@ pub(super) fn zkey(command: Zkey, output: Output) -> Result<CommandStatus, CliEr
             let verdict = verdict.map_err(|error| error.to_string());
             Report {
                 circuit_hash: Some(format_hash(&key.ceremony.circuit_hash)),
-                ..Report::verdict(&zkey, Contributor::of_key(&key), verdict)
+                ..Report::verdict(&zkey, Contributor::of_key(&key), verdict).with_provenance(&bytes)
             }
         }
     };

@@ -15,6 +15,7 @@ use proof::verify::{Proof, Verifier};
 use serde_json::json;
 use zk_program::KeyDirectory;
 
+use super::ceremony::provenance;
 use super::{CommandStatus, contract};
 use crate::args::keys::{ProofFiles, Prove, Setup, Verify};
 use crate::error::CliError;
@@ -52,12 +53,15 @@ pub(super) fn setup(arguments: &Setup, output: Output) -> Result<CommandStatus, 
     let began = Instant::now();
     let (manifest, advice) = if let (Some(zkey), Some(ptau)) = (&arguments.zkey, &arguments.ptau) {
         let key = read_ceremony_key(&circuit.r1cs, zkey, ptau)?;
-        let advice = "The key comes from a ceremony, and its phase 2 was verified. It is secure if `zk-prove powersoftau verify` accepts the powers of tau, and one contributor in each phase deleted their secret.";
+        let provenance = provenance(ptau::powers::public_name(&paths::map(ptau)?));
+        let advice = format!(
+            "The key comes from a ceremony, and its phase 2 was verified. It is secure if one contributor in each phase deleted their secret.\n{provenance}"
+        );
         (keys.write(&circuit, &key, Origin::Ceremony)?, advice)
     } else {
         let _spinner = Bar::spinner("creating the key");
         let advice = "For anything of value, hold a ceremony: see `zk-prove powersoftau --help`.";
-        (keys.create_insecure(&circuit)?, advice)
+        (keys.create_insecure(&circuit)?, advice.to_owned())
     };
 
     let name = &circuit.name;

@@ -242,6 +242,18 @@ fn changed_witness_fails_its_check() {
 }
 
 #[test]
+fn valid_powers_of_an_unknown_ceremony_come_with_a_warning() {
+    let place = circuit_files();
+    let at = place.path();
+    let name = "powersOfTau28_hez_final_08.ptau";
+    done(at, "powersoftau new bn128 2 0.ptau");
+    done(at, &format!("powersoftau contribute 0.ptau {name}"));
+
+    let printed = done(at, &format!("powersoftau verify {name}"));
+    assert!(printed.contains("not one of the public files"), "{printed}");
+}
+
+#[test]
 fn small_powers_are_refused_before_they_are_prepared() {
     let place = circuit_files();
     let at = place.path();

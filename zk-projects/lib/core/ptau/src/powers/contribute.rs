@@ -22,6 +22,9 @@ const TAU_TAG: u8 = 0;
 const ALPHA_TAG: u8 = 1;
 const BETA_TAG: u8 = 2;
 
+/// Lines with a power and the result of [`hash_generators`] for it.
+const FIRST_CHALLENGES: &str = include_str!("first-challenges.txt");
+
 /// Creates powers of tau for circuits with a domain of up to 2^`power`, without any contribution:
 /// all secrets are 1.
 ///
@@ -203,7 +206,22 @@ pub(super) fn proof_point(
 
 /// Returns the challenge of the first contribution: the hash of an empty response and of all points
 /// while all secrets are 1.
+///
+/// Even a small file can come from a ceremony of 2^28 powers, whose points have 103 GB. So the
+/// results for large ceremonies are precomputed.
 pub(super) fn first_challenge(power: u32) -> [u8; 64] {
+    let prefix = format!("{power} ");
+    let mut lines = FIRST_CHALLENGES.lines();
+    let Some(digits) = lines.find_map(|line| line.strip_prefix(&prefix)) else {
+        return hash_generators(power);
+    };
+
+    std::array::from_fn(|index| {
+        u8::from_str_radix(&digits[2 * index..][..2], 16).expect("the file has hexadecimal digits")
+    })
+}
+
+fn hash_generators(power: u32) -> [u8; 64] {
     let mut g1 = Vec::new();
     let mut g2 = Vec::new();
     G1Affine::generator().write_uncompressed(&mut g1);
@@ -284,6 +302,19 @@ mod tests {
         let random = &mut ChaCha20Rng::seed_from_u64(1);
         contribute(&mut powers, None, random, &Quiet).unwrap();
         powers
+    }
+
+    #[test]
+    fn precomputed_challenges_cover_all_large_ceremonies() {
+        let smallest = 18;
+        assert_eq!(first_challenge(smallest), hash_generators(smallest));
+
+        let powers = FIRST_CHALLENGES
+            .lines()
+            .filter_map(|line| line.split_once(' '));
+        let powers = Vec::from_iter(powers.map(|(power, _)| power.parse::<u32>().unwrap()));
+        assert_eq!(powers, Vec::from_iter(smallest..=28));
+        assert!(differ(powers.into_iter().map(first_challenge)));
     }
 
     fn differ<T: Ord>(values: impl IntoIterator<Item = T>) -> bool {

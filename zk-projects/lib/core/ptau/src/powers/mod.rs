@@ -33,8 +33,10 @@
 
 mod contribute;
 mod prepare;
+mod public;
 mod verify;
 
 pub use contribute::{beacon, contribute, new, response_hash};
 pub use prepare::{PrepareError, prepare};
+pub use public::public_name;
 pub use verify::{InvalidPowers, PowersProblem, Secret, check_secrets, verify};

@@ -1,0 +1,48 @@
+//! Recognises the published files of the Perpetual Powers of Tau.
+
+use blake2::{Blake2b512, Digest};
+
+use crate::Ptau;
+
+/// The BLAKE2b hash and the name of each file, in the format of `b2sum`. The hashes are those in
+/// the README of snarkjs 0.7.6. The files have 54 contributions and a beacon.
+const FILES: &str = include_str!("../../public-powers.txt");
+
+/// The ceremony has 2^28 powers, and each file is a prefix of them.
+const CEREMONY_POWER: u32 = 28;
+
+/// Returns the published name of the `.ptau` file with the content `bytes`, or `None` if it is not
+/// one of the files that the Hermez project has prepared from the Perpetual Powers of Tau.
+///
+/// Verification alone cannot tell them from a file whose only contributor has kept the secrets.
+#[must_use]
+pub fn public_name(bytes: &[u8]) -> Option<&'static str> {
+    if Ptau::parse(bytes).ok()?.ceremony_power() != CEREMONY_POWER {
+        return None;
+    }
+    name_in(FILES, bytes)
+}
+
+fn name_in<'a>(list: &'a str, bytes: &[u8]) -> Option<&'a str> {
+    let digest = Blake2b512::digest(bytes);
+    let hash: String = digest.iter().map(|byte| format!("{byte:02x}")).collect();
+
+    let mut lines = list.lines();
+    lines.find_map(|line| line.strip_prefix(&hash)?.strip_prefix("  "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn file_is_recognised_only_by_its_content() {
+        // The hash of "abc" is the example in RFC 7693, appendix A.
+        let list = format!(
+            "{FILES}ba80a53f981c4d0d6a2797b69f12f6e94c212f14685ac4b74b12bb6fdbffa2d1\
+             7d87c5392aab792dc252d5de4533cc9518d38aa8dbf1925ab92386edd4009923  abc.ptau\n"
+        );
+        assert_eq!(name_in(&list, b"abc"), Some("abc.ptau"));
+        assert_eq!(name_in(&list, b"abd"), None);
+    }
+}
