@@ -300,7 +300,7 @@ fn second_witness_of_the_audit_gives_an_accepted_proof() {
     let audit = "audit root.r1cs --wtns root.wtns --second-wtns second.wtns";
     let report = ends_with(1, at, audit);
     assert!(
-        report.contains("(main.root): -5 is accepted instead of 5"),
+        report.contains("(main.root): 5 in one witness, -5 in the other"),
         "{report}"
     );
     assert_eq!(mode(&at.join("second.wtns")), 0o600);

@@ -92,7 +92,7 @@ mod with_noir {
         let report = json(&ends_with(1, at, &format!("{audit} --json")));
         assert_eq!(report["second_answer"]["public_inputs"][2]["forged"], "141");
         assert!(ends_with(0, at, "setup divide_loose.json").contains("zk-prove audit"));
-        assert!(done(at, "audit age.json --input age.toml").starts_with("determined"));
+        assert!(done(at, "audit age.json --input age.toml").starts_with("deterministic"));
     }
 
     #[test]

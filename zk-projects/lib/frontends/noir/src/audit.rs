@@ -85,7 +85,7 @@ impl NoirProgram {
         let report = report.expect("the execution satisfies the constraints");
 
         let (open, are_free) = match report.verdict {
-            circuit_audit::Verdict::FullyConstrained => (BTreeSet::new(), false),
+            circuit_audit::Verdict::Deterministic => (BTreeSet::new(), false),
             circuit_audit::Verdict::Undecided { wires } => (BTreeSet::from_iter(wires), false),
             circuit_audit::Verdict::Underconstrained { wires } => {
                 (BTreeSet::from_iter(wires), true)

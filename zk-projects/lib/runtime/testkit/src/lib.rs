@@ -41,7 +41,7 @@ mod stored;
 /// ```
 ///
 /// A statement with points of Baby Jubjub has `uses_curve` in place of `computed`: see
-/// [`circuit_is_fully_constrained`]. Its tests with a contract create the real proofs,
+/// [`circuit_is_deterministic`]. Its tests with a contract create the real proofs,
 /// because its key takes seconds.
 #[macro_export]
 macro_rules! statement_tests {
@@ -64,8 +64,8 @@ macro_rules! statement_tests {
 
         #[test]
         #[ignore = "slow"]
-        fn circuit_is_fully_constrained() {
-            $crate::circuit_is_fully_constrained::<$statement>();
+        fn circuit_is_deterministic() {
+            $crate::circuit_is_deterministic::<$statement>();
         }
     };
     (@common $statement:ty, $count:expr, $digest:expr) => {
@@ -410,7 +410,7 @@ pub fn inputs_determine_every_wire<S: R1csCircuit>(computed: &[&str]) {
 /// # Panics
 ///
 /// If the prover may be able to choose a wire. The message contains the audit's report.
-pub fn circuit_is_fully_constrained<S: R1csCircuit>() {
+pub fn circuit_is_deterministic<S: R1csCircuit>() {
     let (constraints, wires) = synthesised::<S>(&sample::<S>(0));
     let options = AuditOptions::from_statement::<S>();
     let report = audit(constraints, &options, Some(&wires));

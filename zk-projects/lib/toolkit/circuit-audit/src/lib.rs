@@ -14,12 +14,12 @@
 //! search solves for inputs that make a divisor zero, and tries the edges of ranges (`goals`). With
 //! a witness generator, it also finds inputs on which generator and constraints disagree.
 //!
-//! The audit guarantees that [`Verdict::FullyConstrained`] holds for every value of the inputs,
+//! The audit guarantees that [`Verdict::Deterministic`] holds for every value of the inputs,
 //! except for hints that are multiplied by zero (`cases`). [`Verdict::Underconstrained`] needs two
 //! witnesses that have the same inputs and satisfy every constraint. An undecided wire
 //! can still be correct.
 //!
-//! A fully constrained circuit can still be wrong: if no constraint compares the computed root with
+//! A deterministic circuit can still be wrong: if no constraint compares the computed root with
 //! the public root, every wire is still unique. `docs/zk-audit.md` lists what the audit cannot
 //! find.
 //!
@@ -53,8 +53,8 @@ use num_bigint::BigUint;
 
 pub use self::report::names::{NamesError, read_names, read_templates, without_indexes};
 pub use self::report::{
-    Certainty, Change, Finding, FindingKind, GapGroup, LocalSearch, Location, MissingRule, Report,
-    Review, Verdict,
+    Certainty, Change, Finding, FindingKind, GapGroup, LocalSearch, Location, MissingRule,
+    NOT_CHECKED, Report, Review, Verdict,
 };
 pub use self::system::combination::LinearCombination;
 
@@ -601,7 +601,7 @@ fn verdict(undecided: BTreeSet<u32>, findings: &[Finding]) -> Verdict {
             wires: free.into_iter().collect(),
         }
     } else if undecided.is_empty() {
-        Verdict::FullyConstrained
+        Verdict::Deterministic
     } else {
         Verdict::Undecided {
             wires: undecided.into_iter().collect(),

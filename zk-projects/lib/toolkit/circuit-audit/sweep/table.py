@@ -16,7 +16,7 @@ from pathlib import Path
 from circomlib import templates, wrapped
 from files import build, install_circomlib
 
-VERDICTS = {"unique": "fully constrained", "undecided": "undecided", "freedom": "underconstrained"}
+VERDICTS = {"unique": "deterministic", "undecided": "undecided", "freedom": "underconstrained"}
 
 
 def measure(program, arguments):

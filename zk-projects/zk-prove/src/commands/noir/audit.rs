@@ -211,7 +211,7 @@ impl fmt::Display for Report<'_> {
 
         let verdict = match self.verdict {
             Verdict::Determined => {
-                "determined: the inputs allow only one value for each hint and each result"
+                "deterministic: proved that the inputs allow only one value for each hint and each result"
             }
             Verdict::Undecided => {
                 "undecided: the audit found no fault, but cannot prove that there is none"
@@ -221,6 +221,9 @@ impl fmt::Display for Report<'_> {
             }
         };
         writeln!(out, "{verdict}")?;
+        if self.verdict == Verdict::Determined {
+            writeln!(out, "{}", circuit_audit::NOT_CHECKED)?;
+        }
 
         if !self.open_results.is_empty() {
             writeln!(

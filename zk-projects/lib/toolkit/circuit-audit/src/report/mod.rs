@@ -313,13 +313,17 @@ pub struct GapGroup {
     pub review: Review,
 }
 
+/// The line that follows the verdict [`Verdict::Deterministic`], which is easily read as "correct".
+pub const NOT_CHECKED: &str = "not checked: that the circuit computes what you intend, and rejects invalid inputs. A circuit that lacks a condition on its inputs is deterministic too";
+
 /// The audit's conclusion: whether the inputs determine all other wires.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case", tag = "verdict")]
 pub enum Verdict {
     /// For all inputs, every wire has only one possible value. The rules of the audit prove this.
+    /// It says nothing about which inputs the circuit accepts.
     #[serde(rename = "unique")]
-    FullyConstrained,
+    Deterministic,
     /// The rules cannot decide whether the listed wires have only one possible value, and no other
     /// witness was found. Review the constraints of these wires yourself.
     Undecided {
@@ -402,7 +406,7 @@ impl Report {
     /// finished its search without findings.
     #[must_use]
     pub fn is_clean(&self) -> bool {
-        self.verdict == Verdict::FullyConstrained && self.findings.is_empty() && self.is_complete()
+        self.verdict == Verdict::Deterministic && self.findings.is_empty() && self.is_complete()
     }
 
     /// Returns whether the audit had valid inputs to search from, and has finished in time.
@@ -445,15 +449,12 @@ impl Report {
 
     fn write_verdict(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.verdict {
-            Verdict::FullyConstrained => {
+            Verdict::Deterministic => {
                 writeln!(
                     out,
-                    "fully constrained: the inputs determine every other signal"
+                    "deterministic: proved that the inputs determine every other signal"
                 )?;
-                writeln!(
-                    out,
-                    "not proved: that the circuit computes what you intend, and refuses all invalid inputs"
-                )
+                writeln!(out, "{NOT_CHECKED}")
             }
             Verdict::Undecided { wires } => {
                 let open = wires.len();
@@ -532,7 +533,10 @@ impl Report {
             let wire = self.named(*wire);
             let from = number(*from);
             let to = number(*to);
-            writeln!(out, "  signal {wire}: {to} is accepted instead of {from}")?;
+            writeln!(
+                out,
+                "  signal {wire}: {from} in one witness, {to} in the other"
+            )?;
         }
         if finding.changes.len() > MAX_LISTED {
             writeln!(out, "  and {} more", finding.changes.len() - MAX_LISTED)?;

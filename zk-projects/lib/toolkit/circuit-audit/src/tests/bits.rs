@@ -67,7 +67,7 @@ fn digits_with_overlapping_weights_are_not_unique() {
         );
         let report = circuit.audit();
         assert_eq!(
-            report.verdict == Verdict::FullyConstrained,
+            report.verdict == Verdict::Deterministic,
             is_unique,
             "weight {weight}"
         );
@@ -85,7 +85,7 @@ fn digits_that_exceed_the_field_are_not_proved_unique() {
         let weight = Fr::from(2_u8).pow([252]);
         circuit.assert(plus(&wire(low), &vec![(high, weight)]), one(), wire(1));
         assert_eq!(
-            circuit.audit().verdict == Verdict::FullyConstrained,
+            circuit.audit().verdict == Verdict::Deterministic,
             is_unique,
             "{high_bits} more bits"
         );
@@ -131,7 +131,7 @@ fn bit_decomposition_with_a_modulus_check_is_unique() {
     for bit in lacking.step_by(25) {
         let row = comparison + usize::try_from(bit).expect("small");
         let report = circuit.without(row).audit();
-        assert_ne!(report.verdict, Verdict::FullyConstrained, "without {row}");
+        assert_ne!(report.verdict, Verdict::Deterministic, "without {row}");
         assert_eq!(report.gaps[0].rule, MissingRule::WideBits);
     }
 }

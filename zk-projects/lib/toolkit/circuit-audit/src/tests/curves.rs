@@ -94,7 +94,7 @@ fn sum_of_different_multiples_of_a_fixed_point_is_unique() {
     let has_result = |row: &usize| !circuit.rows[*row].2.is_empty();
     for row in (0..circuit.rows.len() - 1).filter(has_result) {
         let report = circuit.without(row).audit();
-        assert_ne!(report.verdict, Verdict::FullyConstrained, "without {row}");
+        assert_ne!(report.verdict, Verdict::Deterministic, "without {row}");
     }
 }
 
@@ -203,9 +203,9 @@ fn ladder(exponents: &[usize]) -> Circuit {
 #[test]
 fn multiples_of_a_variable_point_need_the_curve_equation() {
     let circuit = ladder(&[0, 1, 3]);
-    assert_eq!(circuit.audit().verdict, Verdict::FullyConstrained);
+    assert_eq!(circuit.audit().verdict, Verdict::Deterministic);
     for row in 0..circuit.rows.len() {
         let report = circuit.without(row).audit();
-        assert_ne!(report.verdict, Verdict::FullyConstrained, "without {row}");
+        assert_ne!(report.verdict, Verdict::Deterministic, "without {row}");
     }
 }

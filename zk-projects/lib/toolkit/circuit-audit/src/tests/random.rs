@@ -197,7 +197,7 @@ fn check_report(report: &Report, Case { circuit, known }: &Case) {
     {
         // Only harmless hints may differ, and each of them can change alone.
         let differing = (0..first.len()).filter(|wire| first[*wire] != other[*wire]);
-        for wire in differing.filter(|_| report.verdict == Verdict::FullyConstrained) {
+        for wire in differing.filter(|_| report.verdict == Verdict::Deterministic) {
             let mut mixed = first.clone();
             mixed[wire] = other[wire];
             assert!(report.ignored_hints.contains(&(wire as u32)) && is_valid(&mixed));
@@ -245,7 +245,7 @@ fn random_circuits_get_no_false_verdict() {
         );
 
         let verdict = match report.verdict {
-            Verdict::FullyConstrained => "fully constrained",
+            Verdict::Deterministic => "deterministic",
             Verdict::Undecided { .. } => "undecided",
             Verdict::Underconstrained { .. } => "underconstrained",
         };
@@ -253,8 +253,8 @@ fn random_circuits_get_no_false_verdict() {
     }
 
     println!("{counts:#?}");
-    assert!(counts[&("correct", "fully constrained")] > count * 3 / 10);
+    assert!(counts[&("correct", "deterministic")] > count * 3 / 10);
     assert!(!counts.contains_key(&("correct", "underconstrained")));
     assert!(counts[&("planted", "underconstrained")] > count / 6);
-    assert!(counts[&("exhaustive", "fully constrained")] > 0);
+    assert!(counts[&("exhaustive", "deterministic")] > 0);
 }

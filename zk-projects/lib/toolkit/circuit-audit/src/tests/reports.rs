@@ -19,7 +19,11 @@ fn secret_that_a_commitment_determines_only_up_to_its_sign_is_reported() {
     circuit.assert(wire(2), wire(3), wire(1));
     let report = with_output(&circuit);
     assert_eq!(finding_kinds(&report), [FindingKind::SecondSecret]);
-    assert!(report.to_string().contains("-27 is accepted instead of 27"));
+    assert!(
+        report
+            .to_string()
+            .contains("27 in one witness, -27 in the other")
+    );
 }
 
 #[test]

@@ -142,7 +142,7 @@ fn index_determines_the_output_of_a_onehot_decoder() {
     for row in 0..4 {
         assert_ne!(
             circuit.without(row).audit().verdict,
-            Verdict::FullyConstrained,
+            Verdict::Deterministic,
             "without {row}"
         );
     }
