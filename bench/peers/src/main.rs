@@ -88,6 +88,9 @@ struct Arguments {
     wallet: wallet::Options,
     #[cfg(feature = "zk")]
     #[command(flatten)]
+    zk: zk::CircuitOptions,
+    #[cfg(feature = "zk")]
+    #[command(flatten)]
     scaling: zk::scaling::ScalingOptions,
     /// The zk-prove to measure [default: a new optimised build]
     #[cfg(feature = "zk")]
@@ -121,7 +124,7 @@ enum Target {
     /// kvs-server --store, compared with tikv-client
     #[cfg(feature = "tikv")]
     SharedStore,
-    /// The prover, compared with snarkjs and ark-groth16
+    /// From input to proof for Circom circuits, compared with snarkjs and rapidsnark
     #[cfg(feature = "zk")]
     Zk,
     /// Time and memory of the provers, from 2^14 to 2^21 constraints
@@ -145,7 +148,7 @@ impl Target {
         match self {
             Self::Rates | Self::LargeData | Self::Queue | Self::Backlog => true,
             #[cfg(feature = "zk")]
-            Self::Wallet => true,
+            Self::Zk | Self::Wallet => true,
             _ => false,
         }
     }
@@ -247,7 +250,7 @@ fn measure(target: Target, bench: &Bench, arguments: &Arguments) -> Result<Secti
         #[cfg(feature = "tikv")]
         Target::SharedStore => shared_store::section(bench, section),
         #[cfg(feature = "zk")]
-        Target::Zk => zk::section(bench, section),
+        Target::Zk => zk::section(bench, &arguments.zk, section),
         #[cfg(feature = "zk")]
         Target::ZkScaling => zk::scaling::section(bench, &arguments.scaling, section),
         #[cfg(feature = "zk")]

@@ -1,110 +1,65 @@
-//! Measurements of zero-knowledge proofs that run in their own process.
+//! Work on the synthetic circuit that runs in its own process, because it needs much memory.
 
 use std::fs;
-use std::path::Path;
+use std::io::BufWriter;
 
 use ark_bn254::Fr;
 use ark_ff::UniformRand;
 use ark_std::rand::rngs::OsRng;
-use proof::files::json;
-use proof::prove::{ArkworksKey, Prover};
+use proof::files::{json, wtns, zkey};
+use proof::prove::ArkworksKey;
 use proof::setup::insecure_setup;
-use proof::verify::Verifier;
 use serde::{Deserialize, Serialize};
 
-use super::arkworks;
-use super::circuits::Circuit;
-use super::files::{self, Files};
+use super::files::Files;
+use super::synthetic;
 use crate::error::Result;
-use crate::job::{Figures, Job, Order, figures, memory, timed};
-use crate::report;
-
-/// Number of measured verifications. A verification takes little time.
-const VERIFICATIONS: usize = 10;
+use crate::job::{Figures, Job, Order, figures};
 
 /// The work of a process.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-pub(crate) enum Task {
-    /// Write the circuit's key and witness.
-    Prepare,
-    /// Measure crate `proof`.
-    Keyproof { repeats: usize },
-    /// Measure ark-groth16.
-    Arkworks { repeats: usize },
+pub(crate) enum ProofJob {
+    /// Write the key and the witness for a domain of size 2^`domain_log2`.
+    Prepare { domain_log2: u32 },
     /// Prove once with ark-groth16, which has no command of its own. Write `proof.json` and
     /// `public.json` to the current directory.
-    ArkworksCommand,
-}
-
-/// A task for one circuit.
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct ProofJob {
-    pub(super) circuit: Circuit,
-    pub(super) task: Task,
+    Arkworks,
 }
 
 impl Job for ProofJob {
     const VERB: &str = "proof-job";
 
     fn run(order: &Order<Self>) -> Result<Figures> {
-        run(order.job.circuit, order.job.task, &order.dir)
+        let files = Files::new(&order.dir);
+        match order.job {
+            Self::Prepare { domain_log2 } => prepare(domain_log2, &files),
+            Self::Arkworks => prove_with_arkworks(&files),
+        }
     }
 }
 
-/// Runs `task` for a circuit, whose files are in `dir`.
-fn run(circuit: Circuit, task: Task, dir: &Path) -> Result<Figures> {
-    let files = Files::new(circuit, dir);
-    match task {
-        Task::Prepare => files::prepare(circuit, dir),
-        Task::Keyproof { repeats } => measure_keyproof(circuit, &files, repeats),
-        Task::Arkworks { repeats } => measure_arkworks(circuit, &files, repeats),
-        Task::ArkworksCommand => arkworks_command(&files),
-    }
+/// Writes the files, and returns the size of the circuit and of its key.
+fn prepare(domain_log2: u32, files: &Files) -> Result<Figures> {
+    let (r1cs, wires) = synthetic::example(domain_log2);
+    let key = insecure_setup(&r1cs, &mut OsRng)?;
+
+    zkey::write(&key, &mut BufWriter::new(fs::File::create(&files.zkey)?))?;
+    wtns::write(&wires, BufWriter::new(fs::File::create(&files.wtns)?))?;
+    fs::write(&files.vkey, json::write_verifying_key(&key.verifying)?)?;
+    fs::write(
+        &files.public,
+        json::write_public(&wires[1..=key.num_public()]),
+    )?;
+
+    Ok(figures([
+        ("constraints", r1cs.constraints() as f64),
+        ("zkey_bytes", fs::metadata(&files.zkey)?.len() as f64),
+    ]))
 }
 
-fn measure_keyproof(circuit: Circuit, files: &Files, repeats: usize) -> Result<Figures> {
-    let load = || Ok(Prover::new(files.key()?)?);
-    let prover = load()?;
-    let wires = files.wires()?;
-
-    let prove = || Ok(prover.prove(&wires, &mut OsRng)?);
-    let verify = |proof: &_| {
-        Ok(prover
-            .verifier()
-            .verify(prover.public_inputs(&wires), proof)?)
-    };
-    let mut figures = measure(repeats, prove, verify)?;
-    figures.insert("load_s".into(), median(repeats, load)?);
-
-    if circuit == Circuit::Mixer {
-        let (r1cs, _) = circuit.example()?;
-        let setup = || Ok(insecure_setup(&r1cs, &mut OsRng)?);
-        figures.insert("setup_s".into(), median(repeats, setup)?);
-    }
-    Ok(figures)
-}
-
-fn measure_arkworks(circuit: Circuit, files: &Files, repeats: usize) -> Result<Figures> {
-    let key = files.key()?;
-    let wires = files.wires()?;
-    let public = &wires[1..=key.num_public()];
-    let verifier = Verifier::new(key.verifying.clone())?;
-    let key = ArkworksKey::new(key);
-
-    let prove = || Ok(key.prove(&wires, &Fr::rand(&mut OsRng), &Fr::rand(&mut OsRng)));
-    let mut figures = measure(repeats, prove, |proof| Ok(verifier.verify(public, proof)?))?;
-
-    if circuit == Circuit::Mixer {
-        let (r1cs, _) = circuit.example()?;
-        let setup = || Ok(arkworks::setup(&r1cs)?);
-        figures.insert("setup_s".into(), median(repeats, setup)?);
-    }
-    Ok(figures)
-}
-
-fn arkworks_command(files: &Files) -> Result<Figures> {
-    let key = files.key()?;
-    let wires = files.wires()?;
+fn prove_with_arkworks(files: &Files) -> Result<Figures> {
+    let key = zkey::read(&fs::read(&files.zkey)?)?;
+    let wires = wtns::read(&fs::read(&files.wtns)?)?;
     fs::write(
         "public.json",
         json::write_public(&wires[1..=key.num_public()]),
@@ -115,54 +70,4 @@ fn arkworks_command(files: &Files) -> Result<Figures> {
     let proof = ArkworksKey::new(key).prove(&wires, &r, &s);
     fs::write("proof.json", json::write_proof(&proof))?;
     Ok(Figures::new())
-}
-
-/// Measures the time and the memory for a proof, and the time to verify it.
-fn measure<P>(
-    repeats: usize,
-    prove: impl Fn() -> Result<P>,
-    verify: impl Fn(&P) -> Result<()>,
-) -> Result<Figures> {
-    // Reset the recorded peak to the current memory use. If this fails, the result may be too high,
-    // because loading the key needed more memory.
-    let _ = fs::write("/proc/self/clear_refs", "5");
-    let proof = prove()?;
-    Ok(figures([
-        ("peak_bytes", memory("VmHWM")),
-        ("prove_s", median(repeats, prove)?),
-        ("verify_s", median(VERIFICATIONS, || verify(&proof))?),
-    ]))
-}
-
-/// Runs `work` `repeats` times, and returns the median time in seconds.
-fn median<T>(repeats: usize, work: impl Fn() -> Result<T>) -> Result<f64> {
-    let mut times = Vec::new();
-    for _ in 0..repeats {
-        let (_, seconds) = timed(&work)?;
-        times.push(seconds);
-    }
-    Ok(report::median(times).expect("at least one repetition is measured"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn both_provers_are_measured_only_with_a_valid_witness() {
-        let dir = tempfile::tempdir().unwrap();
-        // Poseidon's circuit does not fill its domain; the synthetic circuit does.
-        for circuit in [Circuit::Poseidon, Circuit::Synthetic { domain_log2: 5 }] {
-            let run = |task| run(circuit, task, dir.path());
-            for task in [Task::Keyproof { repeats: 1 }, Task::Arkworks { repeats: 1 }] {
-                run(Task::Prepare).unwrap();
-                assert!(run(task).unwrap().contains_key("prove_s"));
-                let files = Files::new(circuit, dir.path());
-                let mut wires = files.wires().unwrap();
-                wires.swap(1, 2);
-                proof::files::wtns::write(&wires, fs::File::create(files.wtns).unwrap()).unwrap();
-                assert!(run(task).is_err());
-            }
-        }
-    }
 }

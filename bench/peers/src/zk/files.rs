@@ -1,54 +1,39 @@
-//! The files that all provers use: a key, a witness and a verification key for each circuit.
+//! The files that all provers use for one circuit.
 
 use std::fs;
-use std::io::BufWriter;
 use std::path::{Path, PathBuf};
 
-use ark_bn254::Fr;
-use ark_std::rand::rngs::OsRng;
-use proof::files::{json, wtns, zkey};
-use proof::key::ProvingKey;
-use proof::setup;
+use proof::files::json;
 use proof::verify::Verifier;
 
-use super::circuits::Circuit;
 use crate::error::{Result, cannot, wrong};
-use crate::job::{Figures, figures};
 
-/// Paths of a circuit's files.
+/// Paths of a circuit's files. The keys have the names that `zk-prove setup` gives them.
 #[derive(Debug, Clone)]
 pub(super) struct Files {
     pub(super) zkey: PathBuf,
-    pub(super) wtns: PathBuf,
     pub(super) vkey: PathBuf,
+    pub(super) wtns: PathBuf,
     /// The public inputs of the witness.
-    public: PathBuf,
+    pub(super) public: PathBuf,
 }
 
 impl Files {
-    pub(super) fn new(circuit: Circuit, dir: &Path) -> Self {
-        let path = |extension: &str| dir.join(format!("{}.{extension}", circuit.name()));
+    pub(super) fn new(dir: &Path) -> Self {
         Self {
-            zkey: path("zkey"),
-            wtns: path("wtns"),
-            vkey: path("vkey.json"),
-            public: path("public.json"),
+            zkey: dir.join("circuit.zkey"),
+            vkey: dir.join("verification_key.json"),
+            wtns: dir.join("circuit.wtns"),
+            public: dir.join("public.json"),
         }
     }
 
-    pub(super) fn key(&self) -> Result<ProvingKey> {
-        Ok(zkey::read(&read(&self.zkey)?)?)
-    }
-
-    pub(super) fn wires(&self) -> Result<Vec<Fr>> {
-        Ok(wtns::read(&read(&self.wtns)?)?)
-    }
-
-    /// Verifies a proof, and checks that `public` contains the public inputs of the witness in
-    /// these files. Does not read the witness, because this process must use little memory.
-    pub(super) fn verify(&self, proof: &Path, public: &Path) -> Result<()> {
-        let proof = json::read_proof(&read(proof)?)?;
-        let public = json::read_public(&read(public)?)?;
+    /// Verifies `proof.json` in `dir`, and checks that `public.json` there contains the public
+    /// inputs of the witness. Does not read the witness, because this process must use little
+    /// memory.
+    pub(super) fn verify(&self, dir: &Path) -> Result<()> {
+        let proof = json::read_proof(&read(&dir.join("proof.json"))?)?;
+        let public = json::read_public(&read(&dir.join("public.json"))?)?;
         if public != json::read_public(&read(&self.public)?)? {
             return Err(wrong("a proof for other public inputs"));
         }
@@ -60,24 +45,4 @@ impl Files {
 
 fn read(path: &Path) -> Result<Vec<u8>> {
     fs::read(path).map_err(cannot(format!("read {}", path.display())))
-}
-
-/// Writes the files of a circuit, and returns the size of the circuit and of its key.
-pub(super) fn prepare(circuit: Circuit, dir: &Path) -> Result<Figures> {
-    let files = Files::new(circuit, dir);
-    let (r1cs, wires) = circuit.example()?;
-    let key = setup::insecure_setup(&r1cs, &mut OsRng)?;
-
-    zkey::write(&key, &mut BufWriter::new(fs::File::create(&files.zkey)?))?;
-    wtns::write(&wires, BufWriter::new(fs::File::create(&files.wtns)?))?;
-    fs::write(&files.vkey, json::write_verifying_key(&key.verifying)?)?;
-    fs::write(
-        &files.public,
-        json::write_public(&wires[1..=key.num_public()]),
-    )?;
-
-    Ok(figures([
-        ("constraints", r1cs.constraints() as f64),
-        ("zkey_bytes", fs::metadata(&files.zkey)?.len() as f64),
-    ]))
 }

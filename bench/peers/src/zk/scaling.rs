@@ -4,13 +4,12 @@
 //! must verify. The time includes reading the files, and all checks that the prover makes.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
-use super::child::{ProofJob, Task};
-use super::circuits::Circuit;
+use super::Toolchain;
+use super::child::ProofJob;
 use super::files::Files;
 use super::plot::{self, Line};
-use super::programs::{measure_command, measure_zk_prove, snarkjs, snarkjs_command};
+use super::programs::{self, measure};
 use crate::error::{Result, cannot};
 use crate::job::{self, Figures};
 use crate::report::Section;
@@ -62,45 +61,43 @@ pub(crate) struct ScalingOptions {
     plots: Option<PathBuf>,
 }
 
-/// The compared provers, with the paths of their programs.
+/// The compared provers.
 #[derive(Clone, PartialEq)]
 enum Prover {
-    Keyproof(PathBuf),
+    Command(Toolchain),
     Arkworks,
-    Snarkjs(PathBuf),
-    Rapidsnark(PathBuf),
 }
 
 impl Prover {
     fn name(&self) -> &'static str {
         match self {
-            Self::Keyproof(_) => "zk-prove",
+            Self::Command(Toolchain::Native(_)) => "rapidsnark",
+            Self::Command(toolchain) => toolchain.name(),
             Self::Arkworks => "ark-groth16",
-            Self::Snarkjs(_) => "snarkjs",
-            Self::Rapidsnark(_) => "rapidsnark",
         }
     }
 
-    /// Measures one proof of the circuit whose files are in `dir`.
-    fn measure(&self, bench: &Bench, circuit: Circuit, dir: &Path) -> Result<Figures> {
-        let files = Files::new(circuit, dir);
-        let output = bench.temporary()?;
+    fn is_ours(&self) -> bool {
+        matches!(self, Self::Command(Toolchain::Keyproof(_)))
+    }
 
-        let mut command = match self {
-            Self::Keyproof(program) => return measure_zk_prove(program, &files, output.path()),
-            Self::Arkworks => {
-                let task = Task::ArkworksCommand;
-                job::command(&bench.order(0, ProofJob { circuit, task }, dir))?
-            }
-            Self::Snarkjs(package) => snarkjs_command(package, &files),
-            Self::Rapidsnark(program) => {
-                let mut command = Command::new(program);
-                command.args([&files.zkey, &files.wtns]);
-                command.args(["proof.json", "public.json"]);
-                command
-            }
+    /// Measures one proof of the circuit whose files are in `dir`.
+    fn measure(&self, bench: &Bench, dir: &Path) -> Result<Figures> {
+        let files = Files::new(dir);
+        let output = bench.temporary()?;
+        let command = || match self {
+            Self::Command(toolchain) => Ok(toolchain.prove(&files)),
+            Self::Arkworks => job::command(&bench.order(0, ProofJob::Arkworks, dir)),
         };
-        measure_command("process", &mut command, &files, output.path())
+
+        // The first proof of `zk-prove` with a key also checks the key's points.
+        let mut figures = Figures::new();
+        if self.is_ours() {
+            figures.extend(measure("first_process", [command()?], output.path())?);
+        }
+        figures.extend(measure("process", [command()?], output.path())?);
+        files.verify(output.path())?;
+        Ok(figures)
     }
 }
 
@@ -119,11 +116,10 @@ pub(crate) fn section(
     };
 
     for &domain_log2 in &sizes {
-        let circuit = Circuit::Synthetic { domain_log2 };
         let dir = bench.temporary()?;
         let named = |(quantity, value): (String, f64)| (figure(&quantity, domain_log2), value);
-        let task = Task::Prepare;
-        let prepared = job::measure(&bench.order(0, ProofJob { circuit, task }, dir.path()))?;
+        let prepare = ProofJob::Prepare { domain_log2 };
+        let prepared = job::measure(&bench.order(0, prepare, dir.path()))?;
         section.sizes.extend(prepared.into_iter().map(named));
 
         let mut slow = Vec::new();
@@ -131,14 +127,14 @@ pub(crate) fn section(
             for prover in rotated(run, &provers) {
                 let name = prover.name();
                 eprintln!("bench: run {}: {name}, 2^{domain_log2}", run + 1);
-                let figures = prover.measure(bench, circuit, dir.path())?;
+                let figures = prover.measure(bench, dir.path())?;
                 if figures["process_cpu_s"] > options.prover_limit_s {
                     slow.push(prover);
                 }
                 section.add(run, name, figures.into_iter().map(named).collect());
             }
         }
-        provers.retain(|prover| matches!(prover, Prover::Keyproof(_)) || !slow.contains(prover));
+        provers.retain(|prover| prover.is_ours() || !slow.contains(prover));
     }
 
     match &options.plots {
@@ -148,15 +144,14 @@ pub(crate) fn section(
 }
 
 fn installed(bench: &Bench, section: &mut Section) -> Result<Vec<Prover>> {
-    let mut provers = vec![Prover::Keyproof(bench.zk_prove()?), Prover::Arkworks];
-    provers.extend(snarkjs(section).map(Prover::Snarkjs));
+    let ours = Toolchain::Keyproof(bench.zk_prove()?);
+    let peers = [
+        programs::snarkjs(section).map(Toolchain::Snarkjs),
+        programs::rapidsnark(section).map(Toolchain::Native),
+    ];
 
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let mut candidates = std::env::split_paths(&path).map(|dir| dir.join("rapidsnark"));
-    match candidates.find(|program| program.is_file()) {
-        Some(program) => provers.push(Prover::Rapidsnark(std::path::absolute(program)?)),
-        None => section.note("SKIPPED: put rapidsnark's `prover` into the PATH as `rapidsnark`"),
-    }
+    let mut provers = vec![Prover::Command(ours), Prover::Arkworks];
+    provers.extend(peers.into_iter().flatten().map(Prover::Command));
     Ok(provers)
 }
 
