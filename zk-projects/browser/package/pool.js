@@ -31,13 +31,32 @@ export class Lender {
   }
 }
 
-/** A worker that starts with its first job, and starts again after a crash. */
+/**
+ * A worker that starts with its first job, and starts again after a crash. Where it cannot start,
+ * as under the Content Security Policy of a browser extension, its jobs run in the calling thread.
+ */
 class Thread {
   #worker;
   #current;
+  #isAvailable = true;
 
   async run(job, log) {
-    this.#worker ??= NodeWorker ? this.#startInNode() : this.#startInBrowser();
+    if (this.#isAvailable && !this.#worker) this.#isAvailable = await this.#start();
+    return this.#isAvailable ? this.#send(job, log) : runJob(job, log);
+  }
+
+  /** Returns whether the worker has started. Some browsers throw, and others report an error later. */
+  async #start() {
+    try {
+      this.#worker = NodeWorker ? this.#startInNode() : this.#startInBrowser();
+      await this.#send({ kind: "ready" });
+      return true;
+    } catch {
+      return false;
+    }
+  }
+
+  async #send(job, log) {
     try {
       // Only a busy worker keeps Node.js alive.
       this.#worker.ref?.();
@@ -64,7 +83,7 @@ class Thread {
         ? new WebWorker(URL.createObjectURL(new Blob([workerScript], { type: "text/javascript" })), { name: "keyproof-prover" })
         : new WebWorker(workerScript, { type: "module" });
     worker.onmessage = ({ data }) => this.#receive(data);
-    worker.onerror = (event) => this.#fail(event.message ?? "check that the page's Content Security Policy allows `worker-src blob:`");
+    worker.onerror = (event) => this.#fail(event.message);
     return worker;
   }
 
@@ -117,9 +136,8 @@ async function compile() {
 /** The pool that has only the calling thread. */
 export const thisThread = new Pool([{ run: runJob }]);
 
-/** The pool with a worker for each core. Some places cannot start workers, such as a service worker. */
-export const workers =
-  WebWorker || NodeWorker ? new Pool(Array.from({ length: Math.min(cores, MAX_WORKERS) }, () => new Thread())) : thisThread;
+/** The pool with a worker for each core. */
+export const workers = new Pool(Array.from({ length: Math.min(cores, MAX_WORKERS) }, () => new Thread()));
 
 /** Resolves when the prover needs no more files of this package, so that the network can be switched off. */
 export function startWorkers() {

@@ -268,3 +268,19 @@ test("a page proves with the package from another origin", async () => {
   writePage("public/other.html", `${await serveFiles()}/node_modules/keyproof-prover/dist/index.js`);
   await assertPageProves(`${await serveFiles()}/public/other.html`);
 });
+
+test("a page that may not start workers proves and verifies", async () => {
+  const origin = await serveFiles();
+  const policy = "script-src 'self' 'wasm-unsafe-eval'";
+  writeFileSync("public/strict.html", `<!doctype html><meta http-equiv="Content-Security-Policy" content="${policy}">`);
+  const page = await browser.newPage();
+  await page.goto(`${origin}/public/strict.html`);
+
+  const isValid = await page.evaluate(async (input) => {
+    const { groth16, zKey } = await import("/node_modules/keyproof-prover/dist/index.js");
+    const { proof, publicSignals } = await groth16.fullProve(input, "circuit.wasm", "final.zkey");
+    return groth16.verify(await zKey.exportVerificationKey("final.zkey"), publicSignals, proof);
+  }, input);
+  assert.equal(isValid, true);
+  assert.equal(page.workers().length, 0);
+});
