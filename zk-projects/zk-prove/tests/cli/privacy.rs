@@ -181,3 +181,12 @@ fn socks_proxy_resolves_the_name_and_carries_the_request() {
     );
     exchange(b"POST / HTTP/1.1", &[]);
 }
+
+#[test]
+fn onion_service_needs_a_proxy() {
+    Shell::new().run(
+        "root='zk-prove merkle root --list http://abc.onion/members.txt'
+        refused 'needs Tor' $root
+        refused 'needs Tor' env ALL_PROXY=socks5://127.0.0.1:9050 NO_PROXY=abc.onion $root",
+    );
+}

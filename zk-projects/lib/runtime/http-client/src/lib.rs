@@ -66,6 +66,14 @@ impl Url {
             || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
     }
 
+    /// Returns whether the host is an onion service, whose connections Tor authenticates and
+    /// encrypts. A [`Client`] reaches it only through a proxy.
+    #[must_use]
+    pub fn is_onion(&self) -> bool {
+        let top_level = self.host().trim_end_matches('.').rsplit('.').next();
+        top_level.is_some_and(|label| label.eq_ignore_ascii_case("onion"))
+    }
+
     fn host(&self) -> &str {
         self.parsed.host().unwrap_or_default()
     }
@@ -328,6 +336,15 @@ fn configure<B>(
             config
                 .proxy(Some(proxy))
                 .timeout_connect(Some(PROXY_CONNECT_TIMEOUT))
+        }
+        // A DNS server would learn the name, and could answer with any address (RFC 7686).
+        None if url.is_onion() => {
+            return Err(Error {
+                url: url.clone(),
+                route: "",
+                cause: "an onion service needs Tor: set ALL_PROXY=socks5://127.0.0.1:9050, and keep the host out of NO_PROXY".into(),
+                may_have_arrived: false,
+            });
         }
         // An exempt host could redirect to one that is not.
         None if proxy::configured().is_some() => config.max_redirects(0),

@@ -9,8 +9,8 @@ use hyper::StatusCode;
 /// Time for a whole request.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The address of a server: HTTPS, or HTTP on this machine. It is printed without its path, which
-/// may contain a secret.
+/// The address of a server: HTTPS, or HTTP on this machine or to an onion service. It is printed
+/// without its path, which may contain a secret.
 #[derive(Debug, Clone)]
 pub struct Url(http_client::Url);
 
@@ -59,7 +59,7 @@ impl FromStr for Url {
             return format!("http://localhost:{rest}").parse();
         }
 
-        if url.is_https() || url.is_loopback() {
+        if url.is_https() || url.is_loopback() || url.is_onion() {
             Ok(Self(url))
         } else {
             Err("a server on another machine needs https://")
@@ -120,13 +120,16 @@ mod tests {
     }
 
     #[test]
-    fn only_loopback_may_be_unencrypted() {
+    fn only_loopback_and_onion_services_need_no_https() {
         for (text, is_valid) in [
             ("https://example.com/key", true),
             ("http://127.0.0.1:8004", true),
             ("http://[::1]:8004", true),
             ("http://vote.localhost:8004", true),
             ("http://localhost.example.com", false),
+            ("http://abc.onion:8004", true),
+            ("http://abc.onion.example.com", false),
+            ("http://abc.onion@example.com", false),
             ("ftp://localhost", false),
         ] {
             assert_eq!(text.parse::<Url>().is_ok(), is_valid, "{text}");
