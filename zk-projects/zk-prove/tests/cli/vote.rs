@@ -150,6 +150,22 @@ fn served_vote_waits_for_ether_and_survives_a_stuck_deployment() {
     });
 }
 
+/// Under Amsterdam's rules, the margin on the deployment's gas exceeds the gas of all ballots. A
+/// high `--gas-limit` has the same effect on anvil.
+#[test]
+#[ignore = "needs anvil"]
+fn served_vote_asks_for_enough_ether_to_deploy() {
+    let script = r#"
+        fund() { cast rpc anvil_setBalance $(cast wallet address --account olga) $(cast to-wei $1 | cast to-hex); }
+        options='--question q --option a --option b --voters 1 --account olga --broadcast --gas-limit 16000000 --gas-price 100gwei'
+
+        fund 0
+        quote=$( (zk-prove vote serve $options 2>&1 || true) | sed -n 's|.*fill it up to \([0-9.]*\).*|\1|p')
+        fund $quote
+        zk-prove vote deploy $options --trustees 1 --vote other"#;
+    run_script_on_node(&[], script);
+}
+
 #[test]
 #[ignore = "slow"]
 fn trustee_refuses_a_second_total() {

@@ -246,4 +246,12 @@ impl State for Evm {
     fn gas_price(&self) -> Result<u128> {
         Ok(0)
     }
+
+    fn max_gas_limit(&self, gas: u64) -> Result<u64> {
+        Ok(gas)
+    }
+
+    fn max_gas_price(&self) -> Result<u128> {
+        Ok(0)
+    }
 }

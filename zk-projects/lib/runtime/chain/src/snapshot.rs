@@ -48,6 +48,8 @@ pub(crate) trait State: std::fmt::Debug + Send + Sync {
     fn gas_of(&self, event: &Event) -> Result<Option<u64>>;
     fn estimate_gas(&self, workload: Workload) -> Result<u64>;
     fn gas_price(&self) -> Result<u128>;
+    fn max_gas_limit(&self, gas: u64) -> Result<u64>;
+    fn max_gas_price(&self) -> Result<u128>;
 }
 
 /// A chain at one block, so that several reads fit together.
@@ -135,6 +137,17 @@ impl Snapshot {
     /// Returns the current price of gas in wei.
     pub fn gas_price(&self) -> Result<u128> {
         self.0.gas_price()
+    }
+
+    /// Returns the highest gas limit that a transaction gets if it needs `gas`. Its sender must own
+    /// this limit times [`Self::max_gas_price`], although it pays less.
+    pub fn max_gas_limit(&self, gas: u64) -> Result<u64> {
+        self.0.max_gas_limit(gas)
+    }
+
+    /// Returns the highest price of gas that a transaction would offer now, in wei.
+    pub fn max_gas_price(&self) -> Result<u128> {
+        self.0.max_gas_price()
     }
 }
 

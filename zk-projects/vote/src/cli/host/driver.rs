@@ -44,9 +44,9 @@ pub(super) struct Driver {
     shared: Arc<Shared>,
     /// The organiser's key, if the organiser is the only trustee.
     own_key: Option<TrusteeKey>,
-    /// The estimate for the deployment; 0 if it may already be paid for.
+    /// The gas limit of the deployment; 0 if it may already be paid for.
     deployment_gas: u64,
-    /// The estimate for all later calls. It is kept, because other trustees may take days.
+    /// The gas limits of all later calls. Their sum is kept, because other trustees may take days.
     voting_gas: Option<u64>,
     last_message: String,
 }

@@ -16,25 +16,24 @@ const BALLOT: Workload = Workload {
     new_slots: 1,
     storage_accesses: 20,
 };
-/// Factor by which the price of gas may rise during the vote.
-const PRICE_MARGIN: u128 = 2;
 
-/// Returns the gas in the report of a simulated deployment.
-pub(super) fn deployment_gas(dry_run: &Report) -> Result<u64> {
+/// Returns the gas limit of the deployment, from the report of its simulation.
+pub(super) fn deployment_gas(chain: &Snapshot, dry_run: &Report) -> Result<u64> {
     let mut fields: serde_json::Value = serde_json::from_str(&dry_run.json)?;
-    Ok(serde_json::from_value(fields["gas"].take())?)
+    let gas = serde_json::from_value(fields["gas"].take())?;
+    Ok(chain.max_gas_limit(gas)?)
 }
 
-/// Returns the gas that a deployed vote needs up to its result.
+/// Returns the sum of the gas limits of a deployed vote's calls, up to its result.
 pub(super) fn voting_gas(chain: &Snapshot, voters: usize) -> Result<u64> {
-    Ok(chain.estimate_gas(TRUSTEE)? + chain.estimate_gas(BALLOT)? * voters as u64)
+    let limit = |workload| chain.max_gas_limit(chain.estimate_gas(workload)?);
+    Ok(limit(TRUSTEE)? + limit(BALLOT)? * voters as u64)
 }
 
-/// Checks that an account can pay for `gas`, even if its price doubles.
+/// Checks that an account can send transactions whose gas limits add up to `gas`. A node accepts a
+/// transaction only if its sender could pay for the whole limit at the highest offered price.
 pub(super) fn require(chain: &Snapshot, account: Address, gas: u64) -> Result<()> {
-    let needed = chain
-        .gas_price()?
-        .saturating_mul(PRICE_MARGIN * u128::from(gas));
+    let needed = chain.max_gas_price()?.saturating_mul(gas.into());
     if chain.balance(account)?.saturating_to::<u128>() >= needed {
         return Ok(());
     }

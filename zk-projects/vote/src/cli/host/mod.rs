@@ -97,7 +97,7 @@ impl Serve {
             if !self.deployment.broadcast {
                 return Ok(cost);
             }
-            deployment_gas = funds::deployment_gas(&cost)?;
+            deployment_gas = funds::deployment_gas(&profile.latest()?, &cost)?;
         }
 
         let account = profile.sender()?;

@@ -232,11 +232,12 @@ impl Profile {
         let estimate = chain.estimate(record.deployer, &transaction(&plan))?;
         let gas = estimate.gas;
         let cost = Amount(estimate.cost());
+        let max_cost = Amount(estimate.max_cost());
 
         // The real deployment gets other addresses.
         record.contracts.clear();
         let text = format!(
-            "Deploying {} on {} would cost about {gas} gas, or {cost} ether.{}{}\nNothing was sent. To deploy, add --broadcast.",
+            "Deploying {} on {} would cost about {gas} gas, or {cost} ether. The account must hold about {max_cost} ether, which covers the gas limit at the maximum fee.{}{}\nNothing was sent. To deploy, add --broadcast.",
             record.name,
             self.reader.chain_name(),
             record.describe(&request.description),
@@ -247,6 +248,7 @@ impl Profile {
         json["deployed"] = json!(false);
         json["gas"] = json!(gas);
         json["cost"] = json!(cost);
+        json["max_cost"] = json!(max_cost);
         Ok(Report::from_parts(text, &json))
     }
 

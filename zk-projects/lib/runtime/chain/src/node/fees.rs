@@ -52,9 +52,8 @@ impl Market {
         Ok(Self { price, tip })
     }
 
-    /// Returns an offer that stays valid if the price doubles, or that has the user's `limit`.
     fn offer(self, limit: Option<u128>) -> Fees {
-        let max = limit.unwrap_or(self.price.saturating_mul(2));
+        let max = max_price(self.price, limit);
         Fees {
             max,
             tip: self.tip.min(max),
@@ -102,16 +101,13 @@ pub(super) fn estimate(
         gas => gas?,
     };
 
-    let gas_limit = match node.options.gas_limit {
-        Some(limit) if limit < gas => {
-            return Err(Error::Other(format!(
-                "{} needs {gas} gas, so nothing was sent: raise --gas-limit, or leave it out",
-                transaction.what
-            )));
-        }
-        Some(limit) => limit.min(max_gas(gas, head.gas_limit)),
-        None => with_margin(gas, workload_gas(node, MARGIN_WORK)?, head.gas_limit),
-    };
+    if node.options.gas_limit.is_some_and(|limit| limit < gas) {
+        return Err(Error::Other(format!(
+            "{} needs {gas} gas, so nothing was sent: raise --gas-limit, or leave it out",
+            transaction.what
+        )));
+    }
+    let gas_limit = gas_limit(node, gas, fastrand::u64(..RANDOM_GAS), &head)?;
 
     let market = Market::read(node)?;
     let fees = market.offer(node.options.gas_price);
@@ -130,6 +126,26 @@ pub(super) fn estimate(
         max_gas_price: fees.max,
         tip: fees.tip,
     })
+}
+
+/// Returns the highest gas limit that [`estimate`] gives a transaction which needs `gas`.
+pub(super) fn max_gas_limit(node: &Node, gas: u64, head: &Header) -> Result<u64> {
+    gas_limit(node, gas, RANDOM_GAS, head)
+}
+
+fn gas_limit(node: &Node, gas: u64, random_margin: u64, head: &Header) -> Result<u64> {
+    if let Some(limit) = node.options.gas_limit {
+        return Ok(limit.min(max_gas(gas, head.gas_limit)).max(gas));
+    }
+
+    let fixed_margin = workload_gas(node, MARGIN_WORK)? + random_margin;
+    Ok(with_margin(gas, fixed_margin, head.gas_limit))
+}
+
+/// Returns the highest price that a transaction offers while gas costs `price`: the user's `limit`,
+/// or else enough to stay valid if the price doubles.
+pub(super) fn max_price(price: u128, limit: Option<u128>) -> u128 {
+    limit.unwrap_or(price.saturating_mul(2))
 }
 
 pub(super) fn workload_gas(node: &Node, workload: Workload) -> Result<u64> {
@@ -235,7 +251,7 @@ fn max_gas(gas: u64, block_limit: u64) -> u64 {
 /// Returns the gas limit for an estimate. The chain's limit cuts only the margin, never `gas`.
 fn with_margin(gas: u64, fixed_margin: u64, block_limit: u64) -> u64 {
     let limit = max_gas(gas, block_limit);
-    let margin = gas / 100 * MARGIN_PERCENT + fixed_margin + fastrand::u64(..RANDOM_GAS);
+    let margin = gas / 100 * MARGIN_PERCENT + fixed_margin;
     gas.saturating_add(margin).min(limit).max(gas)
 }
 

@@ -154,6 +154,15 @@ impl State for NodeAtBlock {
     fn gas_price(&self) -> Result<u128> {
         Ok(self.node.rpc.read::<U128>("eth_gasPrice", &json!([]))?.to())
     }
+
+    fn max_gas_limit(&self, gas: u64) -> Result<u64> {
+        fees::max_gas_limit(&self.node, gas, &self.header)
+    }
+
+    fn max_gas_price(&self) -> Result<u128> {
+        let limit = self.node.options.gas_price;
+        Ok(fees::max_price(self.gas_price()?, limit))
+    }
 }
 
 pub(super) fn wait_until_final(node: &Node, block: u64) -> Result<()> {
