@@ -4,7 +4,7 @@ import { groth16 } from "keyproof-prover";
 import { FIELD_ORDER, contextOf } from "./public/context.js";
 
 const MINUTE_MS = 60_000;
-const CHALLENGE_MS = 2 * MINUTE_MS;
+export const CHALLENGE_MS = 2 * MINUTE_MS;
 const SESSION_MS = 60 * MINUTE_MS;
 
 /** An account allows this many failed attempts within the window, which limits online guessing. */

@@ -28,8 +28,9 @@ test("a stolen or replayed proof is rejected", async () => {
   const answer = await ann.prove("ann", PASSWORD, ["login"]);
 
   const thief = newBrowser();
-  await thief.call("challenge", {});
-  await assert.rejects(thief.call("login", answer), /wrong/);
+  await assert.rejects(thief.call("login", answer), /expired/);
+  const { nonce } = await thief.call("challenge", {});
+  await assert.rejects(thief.call("login", { ...answer, nonce }), /wrong/);
   assert.equal(await thief.currentUser(), null);
 
   const results = await Promise.allSettled([ann.call("login", answer), ann.call("login", answer)]);
@@ -39,6 +40,23 @@ test("a stolen or replayed proof is rejected", async () => {
   await ann.logOut();
   await assert.rejects(ann.call("login", answer), /was used/);
   assert.equal(await ann.currentUser(), null);
+});
+
+test("a challenge in a second tab leaves the first one valid", async () => {
+  const answer = await ann.prove("ann", PASSWORD, ["login"]);
+  await ann.call("challenge", {});
+
+  await ann.call("login", answer);
+  assert.equal(await ann.currentUser(), "ann");
+});
+
+test("a browser downloads the proving key only once", async () => {
+  const { headers, body } = await fetch(`${origin}/password.zkey`);
+  await body.cancel();
+  assert.equal(headers.get("Cache-Control"), "no-cache");
+
+  const { status } = await fetch(`${origin}/password.zkey`, { headers: { "If-None-Match": headers.get("ETag") } });
+  assert.equal(status, 304);
 });
 
 test("a proof authorises only its own action", async () => {
@@ -64,8 +82,8 @@ test("an account allows ten failed attempts", async () => {
   await attacker.call("register", { user: "cy", commitment: "1" });
 
   for (let attempt = 1; attempt <= 11; attempt++) {
-    await attacker.call("challenge", {});
-    await assert.rejects(attacker.call("login", { user: "cy", proof: {} }), attempt <= 10 ? /wrong/ : /Too many/);
+    const { nonce } = await attacker.call("challenge", {});
+    await assert.rejects(attacker.call("login", { user: "cy", nonce, proof: {} }), attempt <= 10 ? /wrong/ : /Too many/);
   }
 });
 

@@ -1,15 +1,20 @@
 // The HTTP interface of accounts.js, and the files of the page.
+import { createHash } from "node:crypto";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { json } from "node:stream/consumers";
 import { zKey } from "keyproof-prover";
-import { Accounts, Rejection } from "./accounts.js";
+import { Accounts, CHALLENGE_MS, Rejection } from "./accounts.js";
 
 const MAX_BODY_BYTES = 4096;
 const PROVER = "node_modules/keyproof-prover/dist/index.js";
 
-const file = (path, type = "text/javascript") => ({ type, content: readFileSync(new URL(path, import.meta.url)) });
+function file(path, type = "text/javascript") {
+  const content = readFileSync(new URL(path, import.meta.url));
+  return { type, content, etag: `"${createHash("sha256").update(content).digest("hex")}"` };
+}
+
 const provingKey = file("keys/password.zkey", "application/octet-stream");
 
 const FILES = new Map([
@@ -23,7 +28,6 @@ const FILES = new Map([
 ]);
 
 const HEADERS = {
-  "Cache-Control": "no-store",
   "Content-Security-Policy":
     "default-src 'self'; script-src 'self' 'wasm-unsafe-eval'; worker-src blob:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
   "X-Content-Type-Options": "nosniff",
@@ -39,11 +43,11 @@ export async function startServer({ port, origin }) {
   const accounts = new Accounts(origin, verificationKey);
 
   server.on("request", async (request, response) => {
-    const send = (status, { type, content }) => response.writeHead(status, { ...HEADERS, "Content-Type": type }).end(content);
-    const sendJson = (status, value) => send(status, { type: "application/json", content: JSON.stringify(value ?? {}) });
+    const headers = { ...HEADERS, "Cache-Control": "no-store", "Content-Type": "application/json" };
+    const sendJson = (status, value) => response.writeHead(status, headers).end(JSON.stringify(value ?? {}));
 
     const route = `${request.method} ${request.url.split("?")[0]}`;
-    if (FILES.has(route)) return send(200, FILES.get(route));
+    if (FILES.has(route)) return sendFile(request, response, FILES.get(route));
 
     try {
       const body = request.method === "GET" ? {} : await readBody(request, origin);
@@ -57,6 +61,13 @@ export async function startServer({ port, origin }) {
   return { server, origin };
 }
 
+/** Lets the browser cache a file, and revalidate it before each use: the prover and the key are large. */
+function sendFile(request, response, { type, content, etag }) {
+  const headers = { ...HEADERS, "Cache-Control": "no-cache", "Content-Type": type, ETag: etag };
+  if (request.headers["if-none-match"]?.includes(etag)) return response.writeHead(304, headers).end();
+  response.writeHead(200, headers).end(content);
+}
+
 async function callApi(accounts, route, body, cookies) {
   switch (route) {
     case "POST /api/register":
@@ -64,16 +75,17 @@ async function callApi(accounts, route, body, cookies) {
 
     case "POST /api/challenge": {
       // The cookie ties the challenge to this browser, so a copy of the proof is useless in another.
+      // Each challenge has its own cookie, so that two tabs do not overwrite each other's.
       const { nonce, token } = accounts.newChallenge();
-      cookies.set("challenge", token);
+      cookies.set(`challenge-${nonce}`, token, `; Max-Age=${CHALLENGE_MS / 1000}`);
       return { nonce };
     }
 
     case "POST /api/login":
-      return cookies.set("session", await accounts.logIn(cookies.get("challenge"), body));
+      return cookies.set("session", await accounts.logIn(challengeToken(cookies, body), body));
 
     case "POST /api/change-password":
-      return accounts.changePassword(cookies.get("challenge"), body);
+      return accounts.changePassword(challengeToken(cookies, body), body);
 
     case "POST /api/logout":
       return accounts.logOut(cookies.get("session"));
@@ -85,6 +97,11 @@ async function callApi(accounts, route, body, cookies) {
     default:
       throw new Rejection(404, "Not found.");
   }
+}
+
+function challengeToken(cookies, { nonce }) {
+  if (typeof nonce !== "string") throw new Rejection(400, "The request needs the nonce of its challenge.");
+  return cookies.get(`challenge-${nonce}`);
 }
 
 async function readBody(request, origin) {
@@ -106,8 +123,8 @@ function cookiesOf(request, response, origin) {
 
   return {
     get: (name) => received.get(prefix + name),
-    set(name, value) {
-      response.setHeader("Set-Cookie", `${prefix}${name}=${value}; Path=/; HttpOnly; SameSite=Strict${secure}`);
+    set(name, value, attributes = "") {
+      response.setHeader("Set-Cookie", `${prefix}${name}=${value}; Path=/; HttpOnly; SameSite=Strict${secure}${attributes}`);
     },
   };
 }

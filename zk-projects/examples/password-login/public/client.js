@@ -44,7 +44,7 @@ export class Client {
     const context = await contextOf({ origin: this.#origin, user, nonce, action });
 
     const { proof } = await prover.prove({ ...this.#credentials(user, password), context }, `${this.#origin}/password.zkey`);
-    return { user, proof };
+    return { user, nonce, proof };
   }
 
   /** Sends a POST request if there is a body, and otherwise a GET request. */
