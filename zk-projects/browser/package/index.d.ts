@@ -78,7 +78,7 @@ export namespace merkle {
   ): Promise<ProofWithCalldata & { nullifier: NumericString }>;
 }
 
-/** Proofs of knowledge of a password, as in `zk-prove password`. */
+/** Proofs of knowledge of a password, as in `zk-prove password`. They are for study: a real login should use OPAQUE (RFC 9807). */
 export namespace password {
   interface Credentials {
     /** A unique name of the verifier, such as a site's origin. */
