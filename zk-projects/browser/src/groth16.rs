@@ -7,7 +7,7 @@ use std::rc::Rc;
 use ark_bn254::Fr;
 use proof::files::json;
 use proof::files::zkey::{self, KeySummary};
-use proof::key::ReadError;
+use proof::key::{KeyError, ReadError};
 use proof::prove::Prover;
 use proof::prove::split::{self, Sums};
 use proof::verify::{Proof, Verifier};
@@ -131,6 +131,9 @@ pub(crate) fn damaged(FormatError { file, problem, .. }: FormatError) -> Box<dyn
 pub(crate) fn unusable(error: ReadError) -> Box<dyn Error> {
     match error {
         ReadError::Format(error) => damaged(error),
+        ReadError::Key(KeyError::Shape(_)) => {
+            format!("{error}. Get the key from a source that you trust").into()
+        }
         ReadError::Key(_) => format!("{error}. Use the key that `zkey contribute` wrote").into(),
     }
 }

@@ -174,6 +174,16 @@ test("a point outside the subgroup is blamed on the key", async () => {
   await assert.rejects(groth16.fullProve(input, wasm, key), /\.zkey .* outside the subgroup/);
 });
 
+test("a key without the rows of its public inputs is rejected", async () => {
+  // The last coefficient is the 1 in the row of the last public input.
+  const COEFFICIENTS = 4;
+  const key = readFileSync(zkey);
+  const { end } = (await findSections(await openFile(key), "zkey"))(COEFFICIENTS);
+  key.fill(0, end - 32, end);
+
+  await assert.rejects(groth16.fullProve(input, wasm, key), /lacks the rows for its public inputs/);
+});
+
 test("the package has the API of snarkjs, and our licenses", () => {
   for (const [group, functions] of Object.entries(snarkjs)) {
     assert.deepEqual(Object.keys(prover[group]).sort(), Object.keys(functions).sort());

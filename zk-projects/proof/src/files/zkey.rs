@@ -92,6 +92,17 @@ pub struct KeyFile<'a> {
     b_g2_digest: OnceLock<Digest>,
 }
 
+/// A property in which a key differs from the circuit that the prover expects.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Difference {
+    /// Name of the property.
+    pub what: &'static str,
+    /// The value in the key.
+    pub found: String,
+    /// The value in the circuit.
+    pub expected: String,
+}
+
 /// A function that is called with each range of a file's bytes after the range was read.
 pub type Release<'a> = dyn Fn(Range<usize>) + Sync + 'a;
 
@@ -168,26 +179,54 @@ impl<'a> KeyFile<'a> {
         Ok(self.split_coefficients()?.public_rows.first as usize)
     }
 
+    /// Compares the key's sizes and its matrices A and B with a circuit. A prover that knows its
+    /// circuit must do this: a key with more public inputs would publish private ones.
+    ///
+    /// # Errors
+    ///
+    /// [`ReadError`] for the first invalid coefficient.
+    pub fn difference_from(
+        &self,
+        r1cs: &R1cs,
+        random: &mut dyn CryptoRngCore,
+    ) -> Result<Option<Difference>, ReadError> {
+        let sizes = [
+            ("wires", self.wires() as usize, r1cs.wires as usize),
+            (
+                "public inputs",
+                self.num_public(),
+                r1cs.num_public() as usize,
+            ),
+            ("constraints", self.constraints()?, r1cs.constraints()),
+        ];
+        for (what, found, expected) in sizes {
+            if found != expected {
+                return Ok(Some(Difference {
+                    what,
+                    found: found.to_string(),
+                    expected: expected.to_string(),
+                }));
+            }
+        }
+
+        let row = self.first_other_constraint(r1cs, random)?;
+        Ok(row.map(|row| Difference {
+            what: "constraints",
+            found: format!("other coefficients in constraint {row}"),
+            expected: "those of the circuit".to_owned(),
+        }))
+    }
+
     /// Returns the first constraint of `r1cs` whose row of A or B differs from that of the key.
     ///
     /// Evaluates each row for the powers of a random number, so that the key's matrices need not be
     /// in memory. Different rows give different polynomials, whose degree is below 2^32. They have
     /// the same value with a probability below 2^-220.
-    ///
-    /// # Errors
-    ///
-    /// [`ReadError`] for the first invalid coefficient.
-    ///
-    /// # Panics
-    ///
-    /// If `r1cs` has another number of wires than the key.
-    pub fn first_other_constraint(
+    fn first_other_constraint(
         &self,
         r1cs: &R1cs,
         random: &mut dyn CryptoRngCore,
     ) -> Result<Option<usize>, ReadError> {
-        assert_eq!(r1cs.wires, self.wires(), "the same number of wires");
-
         let x = secret(random);
         let powers = std::iter::successors(Some(Fr::one()), |power| Some(power.times(&x)));
         let powers: Vec<Fr> = powers.take(r1cs.wires as usize).collect();
@@ -310,31 +349,14 @@ impl<'a> KeyFile<'a> {
     }
 
     fn split_coefficients(&self) -> Result<SplitCoefficients<'a>, ReadError> {
-        let mut rest = self.lists.coefficients.clone();
-        let of_circuit = rest.take(rest.count().saturating_sub(self.num_public() + 1));
-        let added = rest.read(|cursor| self.header.read_coefficient(cursor))?;
-        let public_rows = PublicRows::new(&added, self.num_public()).map_err(KeyError::Shape)?;
-        Ok(SplitCoefficients {
-            of_circuit,
-            added,
-            public_rows,
-        })
+        SplitCoefficients::new(self.lists.coefficients.clone(), &self.header)
     }
 
     fn coefficients(&self) -> Result<Pieces<'_, Coefficient>, ReadError> {
+        let split = self.split_coefficients()?;
         let read = |cursor: &mut Cursor<'_>| self.header.read_coefficient(cursor);
-        let SplitCoefficients {
-            of_circuit,
-            added,
-            public_rows,
-        } = self.split_coefficients()?;
-
-        let checked = self.pieces(&of_circuit, read).map(move |terms| {
-            let terms = terms?;
-            public_rows.check_before(&terms).map_err(KeyError::Shape)?;
-            Ok(terms)
-        });
-        Ok(Box::new(checked.chain([Ok(added.into())])))
+        let of_circuit = self.pieces(&split.of_circuit, read);
+        Ok(split.join(of_circuit))
     }
 
     /// Returns the number of elements in each piece of a list. Shorter pieces save memory, and cost
@@ -406,16 +428,19 @@ impl KeySummary {
         Ok(Verifier::from_checked(header.verifying.clone()))
     }
 
-    /// Decodes the content of the key's section with the matrices, piece by piece.
+    /// Decodes and checks the content of the key's section with the matrices, piece by piece.
     pub(crate) fn coefficients<'a>(
         &'a self,
         section: &'a [u8],
-    ) -> Result<Pieces<'a, Coefficient>, FormatError> {
+    ) -> Result<Pieces<'a, Coefficient>, ReadError> {
         let list = coefficient_list(Cursor::new(MAGIC, section, 0))?;
-        Ok(Box::new(list.chunks(PIECE).map(|piece| {
+        let split = SplitCoefficients::new(list, &self.header)?;
+
+        let of_circuit = split.of_circuit.chunks(PIECE).map(|piece| {
             let terms = piece.read(|cursor| self.header.read_coefficient(cursor))?;
             Ok(terms.into())
-        })))
+        });
+        Ok(split.join(Box::new(of_circuit)))
     }
 }
 
@@ -456,6 +481,32 @@ struct SplitCoefficients<'a> {
     added: Vec<Coefficient>,
     /// The rows of `added`.
     public_rows: PublicRows,
+}
+
+impl<'a> SplitCoefficients<'a> {
+    fn new(mut list: List<'a>, header: &Header) -> Result<Self, ReadError> {
+        let public = header.public as usize;
+        let of_circuit = list.take(list.count().saturating_sub(public + 1));
+        let added = list.read(|cursor| header.read_coefficient(cursor))?;
+        let public_rows = PublicRows::new(&added, public).map_err(KeyError::Shape)?;
+        Ok(Self {
+            of_circuit,
+            added,
+            public_rows,
+        })
+    }
+
+    /// Checks that the decoded coefficients of the circuit are in earlier rows than the added ones,
+    /// and appends those.
+    fn join(self, of_circuit: Pieces<'_, Coefficient>) -> Pieces<'_, Coefficient> {
+        let public_rows = self.public_rows;
+        let checked = of_circuit.map(move |terms| {
+            let terms = terms?;
+            public_rows.check_before(&terms).map_err(KeyError::Shape)?;
+            Ok(terms)
+        });
+        Box::new(checked.chain([Ok(self.added.into())]))
+    }
 }
 
 fn read_protocol(mut cursor: Cursor<'_>) -> Result<(), FormatError> {

@@ -47,7 +47,8 @@ pub struct Sums<'a> {
 ///
 /// # Errors
 ///
-/// A coefficient or a wire is invalid, or the key has another number of wires.
+/// A coefficient or a wire is invalid, the key has another number of wires, or it lacks the rows
+/// of its public inputs.
 pub fn quotient(key: &KeySummary, coefficients: &[u8], wires: &[u8]) -> Result<Vec<u8>, ReadError> {
     let wires = read_scalars(wires, key.wires() as usize)?;
     let values = super::quotient(key.coefficients(coefficients)?, key.domain_size(), &wires)?;

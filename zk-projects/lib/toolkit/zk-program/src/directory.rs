@@ -337,21 +337,14 @@ impl Circuit {
     ///
     /// [`KeyDirectoryError::Differs`], [`KeyDirectoryError::Invalid`].
     pub fn check_key(&self, key: &KeyFile<'_>, path: &Path) -> Result<(), KeyDirectoryError> {
-        let r1cs = &self.r1cs;
-        check_equal(path, "wires", &key.wires(), &r1cs.wires)?;
-        let inputs = r1cs.num_public() as usize;
-        check_equal(path, "public inputs", &key.num_public(), &inputs)?;
-        let constraints = key.constraints().map_err(invalid(path))?;
-        check_equal(path, "constraints", &constraints, &r1cs.constraints())?;
-
-        let other = key.first_other_constraint(r1cs, &mut OsRng);
-        match other.map_err(invalid(path))? {
+        let difference = key.difference_from(&self.r1cs, &mut OsRng);
+        match difference.map_err(invalid(path))? {
             None => Ok(()),
-            Some(row) => Err(KeyDirectoryError::Differs {
+            Some(difference) => Err(KeyDirectoryError::Differs {
                 path: path.to_owned(),
-                what: "constraints",
-                found: format!("other coefficients in constraint {row}"),
-                expected: "those of the circuit".to_owned(),
+                what: difference.what,
+                found: difference.found,
+                expected: difference.expected,
             }),
         }
     }
