@@ -1,21 +1,29 @@
 // `merkle` and `password` of index.d.ts. ../src/applications.rs computes their witnesses.
-import { PRIME, readFile, unusable } from "./files.js";
+import { PRIME, readFile } from "./files.js";
 import { exportSolidityCallData, prove } from "./groth16.js";
 import { toInteger } from "./input.js";
 import { workers } from "./pool.js";
 
-const MERKLE_SIGNALS = ["root", "nullifier", "scope", "signal"];
-const PASSWORD_SIGNALS = ["commitment", "context"];
+const run = (...values) => workers.run("json", values);
 
 export const merkle = {
-  // A voter and a member have the same kind of identity.
-  newIdentity: () => workers.run("json", ["vote-new-voter"]),
+  async newIdentity(source) {
+    if (source === undefined) return run("new-identity");
+    return run("new-identity", text("seed", source.seed), text("label", source.label));
+  },
 
-  root: async (list) => workers.run("json", ["merkle-root", await readList(list)]),
+  leaf: async (secret) => (await run("read-identity", text("secret", secret))).leaf,
+
+  nullifier: async ({ secret, scope }) => run("merkle-nullifier", text("secret", secret), reduced("scope", scope)),
+
+  root: async (list) => run("merkle-root", await readList(list)),
 
   async prove({ secret, list, root, scope, signal }, zkey) {
-    const numbers = [fieldElement("root", root), fieldElement("scope", scope), fieldElement("signal", signal)];
-    const result = await proveWitness(zkey, MERKLE_SIGNALS, ["merkle-witness", text("secret", secret), await readList(list), ...numbers]);
+    const numbers = [fieldElement("root", root), reduced("scope", scope), reduced("signal", signal)];
+    const leaves = await readList(list);
+
+    const result = await proveStatement("merkle", [text("secret", secret), leaves, ...numbers], zkey);
+    result.warnings.push(...(await run("merkle-warnings", leaves)));
 
     const [, nullifier] = result.publicSignals;
     return { ...result, nullifier };
@@ -23,25 +31,25 @@ export const merkle = {
 };
 
 export const password = {
-  newKey: () => workers.run("json", ["password-key"]),
+  newKey: () => run("password-key"),
 
-  commitment: async (credentials) => workers.run("json", ["password-commitment", ...readCredentials(credentials)]),
+  commitment: async (credentials) => run("password-commitment", ...readCredentials(credentials)),
 
-  prove: async (input, zkey) =>
-    proveWitness(zkey, PASSWORD_SIGNALS, ["password-witness", fieldElement("context", input.context), ...readCredentials(input)]),
+  prove: async (input, zkey) => proveStatement("password", [reduced("context", input.context), ...readCredentials(input)], zkey),
 };
 
-/** Runs an operation that returns a witness, and proves it. `signalNames` are the statement's public signals. */
-async function proveWitness(zkey, signalNames, operation) {
-  const { proof, publicSignals } = await prove(zkey, await workers.run("bytes", operation));
+/** Compares the key with the statement's constraints while the witness is computed, and then proves. */
+async function proveStatement(statement, inputs, zkey) {
+  // Read the key only once, so that the proof uses the bytes that were checked.
+  const key = await readFile(zkey, "zkey");
+  const [warnings, witness] = await Promise.all([
+    run(`${statement}-check-key`, key),
+    workers.run("bytes", [`${statement}-witness`, ...inputs]),
+  ]);
 
-  // The key says how many wires are public, and the secrets follow the statement's public signals.
-  if (publicSignals.length !== signalNames.length) {
-    throw unusable("zkey", `it has ${publicSignals.length} public signals instead of ${signalNames.join(", ")}, so it is for another circuit and could reveal your secret`);
-  }
-
+  const { proof, publicSignals } = await prove(key, witness);
   const words = (await exportSolidityCallData(proof, [])).match(/[\da-f]{64}/g);
-  return { proof, publicSignals, calldata: `0x${words.join("")}` };
+  return { proof, publicSignals, calldata: `0x${words.join("")}`, warnings };
 }
 
 async function readList(list) {
@@ -66,4 +74,11 @@ function fieldElement(name, value) {
   const number = toInteger(value);
   if (!(number >= 0n && number < PRIME)) throw new Error(`"${name}" must be a non-negative integer below the order of BN254's scalar field`);
   return number.toString();
+}
+
+/** Reduces a word of the EVM, such as a hash, as a contract does. */
+function reduced(name, value) {
+  const number = toInteger(value);
+  if (!(number >= 0n && number < 1n << 256n)) throw new Error(`"${name}" must be an integer from 0 to 2^256 - 1. Pass a text as its hash`);
+  return (number % PRIME).toString();
 }

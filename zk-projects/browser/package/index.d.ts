@@ -41,7 +41,7 @@ export interface Logger {
 }
 
 export interface ProverOptions {
-  /** Computes in the calling thread, for pages that may not start workers. */
+  /** Computes in the calling thread, even if workers are available. */
   singleThread?: boolean;
 }
 
@@ -51,9 +51,14 @@ export type Delegated = (...values: any[]) => Promise<any>;
 /** An element of the scalar field of BN254. A string is decimal, or hexadecimal after `0x`. */
 export type FieldElement = NumericString | number | bigint;
 
+/** An integer of up to 256 bits, such as an address or a hash. It is reduced modulo the order of the scalar field. */
+export type Word = NumericString | number | bigint;
+
 export interface ProofWithCalldata extends ProofWithSignals {
   /** The `bytes proof` argument of a contract from `zk-prove export solidity`. */
   calldata: `0x${string}`;
+  /** Risks to show the user before the proof is sent: a development key, or a very short list. */
+  warnings: string[];
 }
 
 /** Anonymous group membership, as in `zk-prove merkle`. */
@@ -61,19 +66,31 @@ export namespace merkle {
   /** The leaves of a group, or a file with one leaf per line. */
   type List = readonly FieldElement[] | ZKArtifact;
 
-  /** Creates a member's secret, in the format of its file, and the public leaf for the list. */
-  function newIdentity(): Promise<{ secret: string; leaf: NumericString }>;
+  /**
+   * Creates a member's secret, in the format of its file, and the public leaf for the list.
+   *
+   * The identity is random, unless it is derived from `seed`: 32 to 65 secret bytes in hexadecimal, such as a wallet's signature.
+   * `label` names the group or site, and each label gives an unrelated identity.
+   */
+  function newIdentity(source?: { seed: string; label: string }): Promise<{ secret: string; leaf: NumericString }>;
 
-  /** Computes the Merkle root of a list. */
+  /** Computes the leaf of a member's secret. */
+  function leaf(secret: string): Promise<NumericString>;
+
+  /** Computes the nullifier that the member's proofs for `scope` have. */
+  function nullifier(input: { secret: string; scope: Word }): Promise<NumericString>;
+
+  /** Computes the Merkle root of a list. Rejects if it contains an Ethereum address instead of a leaf. */
   function root(list: List): Promise<NumericString>;
 
   /**
    * Proves membership. The public signals are root, nullifier, scope and signal.
    *
    * Rejects if the list does not contain the member, or does not have `root`, which must come from the verifier.
+   * Also rejects a key for other constraints.
    */
   function prove(
-    input: { secret: string; list: List; root: FieldElement; scope: FieldElement; signal: FieldElement },
+    input: { secret: string; list: List; root: FieldElement; scope: Word; signal: Word },
     zkey: ZKArtifact,
   ): Promise<ProofWithCalldata & { nullifier: NumericString }>;
 }
@@ -95,8 +112,8 @@ export namespace password {
   /** Computes the commitment that the verifier stores. */
   function commitment(credentials: Credentials): Promise<NumericString>;
 
-  /** Proves knowledge of the credentials. The public signals are commitment and context. */
-  function prove(input: Credentials & { context: FieldElement }, zkey: ZKArtifact): Promise<ProofWithCalldata>;
+  /** Proves knowledge of the credentials. The public signals are commitment and context. Rejects a key for other constraints. */
+  function prove(input: Credentials & { context: Word }, zkey: ZKArtifact): Promise<ProofWithCalldata>;
 }
 
 export namespace groth16 {

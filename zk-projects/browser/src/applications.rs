@@ -4,21 +4,70 @@
 use std::str::from_utf8;
 
 use ark_bn254::Fr;
+use gadgets::identity::{Identity, reject_addresses};
+use gadgets::nullifier;
+use merkle_proof::list::anonymity_warning;
 use merkle_proof::{List, Membership};
 use password_verifier::{KeyFile, Login, Secrets};
-use proof::circuit::{R1csCircuit, witness};
+use proof::circuit::{R1csCircuit, constraints, witness};
 use proof::field_text;
 use proof::files::wtns;
+use proof::files::zkey::{self, Difference};
+use proof::setup::is_insecure;
 use rand_chacha::ChaCha20Rng;
 use serde_json::json;
 use zeroize::Zeroizing;
 
+use crate::groth16::{damaged, unusable};
 use crate::operations::{Result, parse};
 
-/// Returns the root of a list, as JSON.
+/// Checks that a whole key is for the statement `S`, as `zk-prove` does before it proves. Returns
+/// the warnings about the key, as JSON.
+pub(crate) fn check_key<S: R1csCircuit>(key: &[u8], random: &mut ChaCha20Rng) -> Result<String> {
+    let file = zkey::KeyFile::parse(key).map_err(damaged)?;
+    let (public, private) = S::example(random);
+    let r1cs = constraints::<S>(&public, &private)?;
+
+    let difference = file.difference_from(&r1cs, random).map_err(unusable)?;
+    if let Some(Difference {
+        what,
+        found,
+        expected,
+    }) = difference
+    {
+        let name = S::NAME;
+        return Err(format!(
+            "the .zkey file is not for the statement `{name}` ({what}: found {found}, expected {expected}), and could reveal your secret: use a key from `zk-prove setup {name}`"
+        ).into());
+    }
+
+    let warning = is_insecure(&file.load().map_err(damaged)?)
+        .then_some("this is an insecure development key: its creator can forge proofs");
+    Ok(json!(warning.as_slice()).to_string())
+}
+
+/// Returns a member's secret and leaf, as JSON.
+pub(crate) fn identity(member: &Identity) -> String {
+    json!({ "secret": *member.to_text(), "leaf": member.leaf().to_string() }).to_string()
+}
+
+/// Returns a member's nullifier, as JSON.
+pub(crate) fn merkle_nullifier(member: &Identity, scope: &[u8]) -> Result<String> {
+    let nullifier = nullifier::scoped(member.secret(), number(scope)?);
+    Ok(json!(nullifier.to_string()).to_string())
+}
+
+/// Returns the root of a new list, as JSON.
 pub(crate) fn merkle_root(list: &[u8]) -> Result<String> {
-    let root = List::new(&leaves(list)?)?.root();
-    Ok(json!(root.to_string()).to_string())
+    let leaves = leaves(list)?;
+    reject_addresses(&leaves)?;
+    Ok(json!(List::new(&leaves)?.root().to_string()).to_string())
+}
+
+/// Returns the warnings about a list, as JSON.
+pub(crate) fn merkle_warnings(list: &[u8]) -> Result<String> {
+    let warning = anonymity_warning(&leaves(list)?);
+    Ok(json!(warning.as_slice()).to_string())
 }
 
 /// Returns the `.wtns` file of a member's signal.

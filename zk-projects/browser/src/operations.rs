@@ -5,6 +5,7 @@ use std::str::{FromStr, from_utf8};
 
 use ark_bn254::{g1, g2};
 use ark_std::rand::SeedableRng;
+use merkle_proof::{Identity, Membership};
 use proof::files::zkey::KeySummary;
 use proof::prove::split::{self, Sums};
 use rand_chacha::ChaCha20Rng;
@@ -53,7 +54,23 @@ fn run_for_json(name: &str, arguments: &[&[u8]], random: &mut ChaCha20Rng) -> Re
         }
         ("verify", [key, public, proof]) => groth16::verify(key, public, proof),
 
+        ("new-identity", []) => Ok(applications::identity(&Identity::random(random))),
+        ("new-identity", [seed, label]) => {
+            let member = Identity::derive(&parse("the seed", seed)?, from_utf8(label)?);
+            Ok(applications::identity(&member))
+        }
+        ("read-identity", [secret]) => Ok(applications::identity(&parse("the secret", secret)?)),
+
+        ("merkle-check-key", [key]) => applications::check_key::<Membership>(key, random),
+        ("merkle-nullifier", [secret, scope]) => {
+            applications::merkle_nullifier(&parse("the secret", secret)?, scope)
+        }
         ("merkle-root", [list]) => applications::merkle_root(list),
+        ("merkle-warnings", [list]) => applications::merkle_warnings(list),
+
+        ("password-check-key", [key]) => {
+            applications::check_key::<password_verifier::Login>(key, random)
+        }
         ("password-key", []) => Ok(applications::password_key(random)),
         ("password-commitment", credentials) => applications::password_commitment(credentials),
 
@@ -65,7 +82,6 @@ fn run_for_json(name: &str, arguments: &[&[u8]], random: &mut ChaCha20Rng) -> Re
             Login::new(wallet, service)?.answer(key, inputs, random)
         }
 
-        ("vote-new-voter", []) => Ok(voting::new_voter(random)),
         ("vote-ballot", [key, secret, paper, choice]) => {
             let voter = parse("the secret", secret)?;
             let choice = parse("the choice", choice)?;

@@ -17,12 +17,6 @@ use zeroize::Zeroizing;
 use crate::groth16::prove;
 use crate::operations::Result;
 
-/// Creates a voter's secret, and the leaf with which the voter registers.
-pub(crate) fn new_voter(random: &mut ChaCha20Rng) -> String {
-    let voter = Identity::random(random);
-    json!({ "secret": *voter.to_text(), "leaf": voter.leaf().to_string() }).to_string()
-}
-
 /// Encrypts and proves a ballot. Returns its receipt, a fingerprint that distinguishes it from
 /// another ballot of this voter, and the ABI-encoded arguments of `Vote.cast`.
 pub(crate) fn ballot(

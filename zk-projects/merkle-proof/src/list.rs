@@ -1,11 +1,13 @@
 //! A group's list of leaves, from which a member prepares a proof without a store or a chain.
 
+use std::collections::BTreeSet;
+
 use ark_bn254::Fr;
 use ark_ff::PrimeField;
 use gadgets::context::keccak;
 use gadgets::encoding::number_bytes;
 use gadgets::identity::Identity;
-use gadgets::merkle::{Path, Tree};
+use gadgets::merkle::{Path, SMALL_ANONYMITY_SET, Tree};
 use gadgets::nullifier;
 
 use crate::statement::{Private, Public, PublicValue, TREE, ValuePath, leaf_of_value};
@@ -155,4 +157,17 @@ pub fn tombstone(leaf: Fr) -> Fr {
 pub fn is_member(leaf: Fr) -> bool {
     let bytes = number_bytes(leaf);
     bytes != [0; 32] && !bytes.starts_with(TOMBSTONE_TAG)
+}
+
+/// Returns a warning if the list has too few different members to hide the prover among them.
+#[must_use]
+pub fn anonymity_warning(leaves: &[Fr]) -> Option<&'static str> {
+    let mut members = BTreeSet::new();
+    for leaf in leaves.iter().filter(|leaf| is_member(**leaf)) {
+        members.insert(leaf);
+        if members.len() as u64 == SMALL_ANONYMITY_SET {
+            return None;
+        }
+    }
+    Some("the list is so short that an observer can guess which member created the proof")
 }

@@ -92,9 +92,9 @@ enum Command {
     Prove {
         #[command(flatten)]
         account: Standalone,
-        /// Hash of everything that the proof authorises, including a nonce. Compute it yourself,
-        /// or read it from a contract that you trust
-        #[arg(long, value_name = "NUMBER", value_parser = proof::field_text::parse::<Fr>)]
+        /// Hash of everything that the proof authorises, including a nonce, modulo the field's
+        /// order. Compute it yourself, or read it from a contract that you trust
+        #[arg(long, value_name = "NUMBER", value_parser = proof::field_text::parse_reduced)]
         context: Fr,
         #[command(flatten)]
         files: ProofArgs,

@@ -1,7 +1,7 @@
 //! Field elements as text: decimal as in snarkjs' JSON, or hexadecimal after `0x`.
 //!
 //! JSON has no numbers of 254 bits, so they are strings. A string whose number is not below the
-//! modulus is refused, never reduced: two texts for one number would let one nullifier pass twice.
+//! modulus is refused, not reduced: two texts for one number would let one nullifier pass twice.
 //! Signs, blanks, underscores and leading zeros of a decimal are refused for the same reason.
 //! Errors never contain the text, which may be secret.
 //!
@@ -29,7 +29,7 @@
 use std::fmt;
 
 use ark_bn254::{Fq, Fr};
-use ark_ff::{BigInt, PrimeField};
+use ark_ff::{BigInt, BigInteger, PrimeField};
 use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -43,6 +43,9 @@ pub enum NumberError {
     /// The number is not below the modulus.
     #[error("the number is not below the field's modulus")]
     TooLarge,
+    /// The number does not fit into a word of the EVM. Only [`parse_reduced`] returns this error.
+    #[error("the number has more than 256 bits")]
+    TooLong,
 }
 
 /// Reads a decimal number.
@@ -51,10 +54,7 @@ pub enum NumberError {
 ///
 /// [`NumberError`].
 pub fn parse_decimal<F: Number>(text: &str) -> Result<F, NumberError> {
-    if text.len() > 1 && text.starts_with('0') {
-        return Err(NumberError::Malformed);
-    }
-    parse_digits(text, 10)
+    in_field(parse_digits(text, 10)?)
 }
 
 /// Reads a decimal number, or a hexadecimal number after `0x`. A hexadecimal number may have
@@ -64,10 +64,18 @@ pub fn parse_decimal<F: Number>(text: &str) -> Result<F, NumberError> {
 ///
 /// [`NumberError`].
 pub fn parse<F: Number>(text: &str) -> Result<F, NumberError> {
-    match text.strip_prefix("0x") {
-        Some(digits) => parse_digits(digits, 16),
-        None => parse_decimal(text),
-    }
+    in_field(parse_integer(text)?)
+}
+
+/// Reads a number of up to 256 bits like [`parse`], and reduces it modulo r, as a contract does
+/// with a hash. It is for a prover's own inputs: a verifier must not reduce a nullifier.
+///
+/// # Errors
+///
+/// [`NumberError`].
+pub fn parse_reduced(text: &str) -> Result<Fr, NumberError> {
+    let integer = parse_integer(text)?.ok_or(NumberError::TooLong)?;
+    Ok(Fr::from_be_bytes_mod_order(&integer.to_bytes_be()))
 }
 
 /// The error for an invalid line in a file of numbers.
@@ -98,8 +106,22 @@ pub fn parse_lines(text: &str) -> Result<Vec<Fr>, LineError> {
     Ok(numbers)
 }
 
-fn parse_digits<F: Number>(text: &str, radix: u32) -> Result<F, NumberError> {
-    if text.is_empty() {
+fn in_field<F: Number>(integer: Option<BigInt<4>>) -> Result<F, NumberError> {
+    let element = integer.and_then(F::from_bigint);
+    element.ok_or(NumberError::TooLarge)
+}
+
+fn parse_integer(text: &str) -> Result<Option<BigInt<4>>, NumberError> {
+    match text.strip_prefix("0x") {
+        Some(digits) => parse_digits(digits, 16),
+        None => parse_digits(text, 10),
+    }
+}
+
+/// Returns `None` for a number of more than 256 bits.
+fn parse_digits(text: &str, radix: u32) -> Result<Option<BigInt<4>>, NumberError> {
+    let is_padded_decimal = radix == 10 && text.len() > 1 && text.starts_with('0');
+    if text.is_empty() || is_padded_decimal {
         return Err(NumberError::Malformed);
     }
 
@@ -116,9 +138,7 @@ fn parse_digits<F: Number>(text: &str, radix: u32) -> Result<F, NumberError> {
         }
         fits &= carry == 0;
     }
-    F::from_bigint(BigInt(limbs))
-        .filter(|_| fits)
-        .ok_or(NumberError::TooLarge)
+    Ok(fits.then_some(BigInt(limbs)))
 }
 
 /// An element of BN254's base field or scalar field.

@@ -10,10 +10,11 @@ use std::path::{Path, PathBuf};
 
 use application::{
     Application, AttachCommand, DemoReport, DeployArgs, Error, ListSource, Profile, ProfileArgs,
-    Report, Result, SMALL_ANONYMITY_SET, Unechoed, json, read_secret, write_secret,
+    Report, Result, Unechoed, json, read_secret, write_secret,
 };
 use ark_std::rand::rngs::OsRng;
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
+use gadgets::merkle::SMALL_ANONYMITY_SET;
 use storage::{Engine, Reader};
 use web::ListenArgs;
 

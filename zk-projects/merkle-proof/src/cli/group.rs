@@ -6,12 +6,12 @@ use std::path::Path;
 use alloy_primitives::{Address, B256, Bytes};
 use alloy_sol_types::SolValue;
 use application::{
-    Blueprint, Contract, Error, ListSource, Plan, Profile, Report, Result, RootHistory,
-    SMALL_ANONYMITY_SET, TimedProof, export_list, json, notice,
+    Blueprint, Contract, Error, ListSource, Plan, Profile, Report, Result, RootHistory, TimedProof,
+    export_list, json, notice,
 };
 use ark_bn254::Fr;
 use gadgets::context::keccak;
-use gadgets::merkle::Tree;
+use gadgets::merkle::{SMALL_ANONYMITY_SET, Tree};
 use proof::field_text::parse_lines;
 use relayer::{Included, RouteArgs};
 use serde::{Deserialize, Serialize};

@@ -15,6 +15,7 @@ use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
+use gadgets::identity::reject_addresses;
 use relayer::RouteArgs;
 
 pub use self::group::Parameters;
@@ -38,6 +39,13 @@ Examples, with the node's URL in ETH_RPC_URL:
   zk-prove merkle export --dir olga --out members.txt
   zk-prove merkle attach merkle-deployment --dir ann";
 
+const IDENTITY_EXAMPLES: &str = "\
+Examples:
+  zk-prove merkle new-identity --secret ann.secret
+  zk-prove merkle new-identity --secret ben.secret --label example.com \\
+      --seed <(cast wallet sign --account ben 'My secret identity at example.com')
+  zk-prove merkle leaf --secret ben.secret";
+
 /// Signal anonymously in a group, with a Merkle membership proof
 #[derive(Debug, Parser)]
 #[command(name = "merkle", after_help = EXAMPLES)]
@@ -54,9 +62,12 @@ enum Command {
     #[command(after_help = NODE_EXAMPLES)]
     Attach(AttachCommand),
     /// Create an identity: save its secret in a new file, and print its commitment (the leaf)
-    #[command(alias = "member")]
-    NewIdentity {
-        /// File to create for the secret; only you can read it
+    #[command(alias = "member", after_help = IDENTITY_EXAMPLES)]
+    NewIdentity(NewIdentity),
+    /// Print the leaf of an existing identity
+    #[command(after_help = IDENTITY_EXAMPLES)]
+    Leaf {
+        /// File with the member's secret
         #[arg(long, value_name = "FILE")]
         secret: PathBuf,
     },
@@ -112,6 +123,41 @@ enum Command {
     /// nullifier
     #[command(after_help = standalone::EXAMPLES)]
     Prove(standalone::Prove),
+    /// For your own contract or server: print a member's nullifier for a scope, without a proof
+    #[command(after_help = standalone::EXAMPLES)]
+    Nullifier(standalone::Nullifier),
+}
+
+#[derive(Debug, Args)]
+struct NewIdentity {
+    /// File to create for the secret; only you can read it
+    #[arg(long, value_name = "FILE")]
+    secret: PathBuf,
+    /// Private file with 32 to 65 secret bytes in hexadecimal, such as a wallet's signature, from
+    /// which to derive the identity. Default: a random identity
+    #[arg(long, value_name = "FILE", requires = "label")]
+    seed: Option<PathBuf>,
+    /// Name of the group or site. Each label gives an unrelated identity for the same seed
+    #[arg(long, value_name = "NAME", requires = "seed", value_parser = NonEmptyStringValueParser::new())]
+    label: Option<String>,
+}
+
+impl NewIdentity {
+    /// Creates an identity. Standard output gets only its leaf, so that it can be appended to a
+    /// list.
+    fn run(&self) -> Result<Report> {
+        let member = match (&self.seed, &self.label) {
+            (Some(seed), Some(label)) => Identity::derive(&read_secret(seed)?, label),
+            _ => Identity::random(&mut OsRng),
+        };
+
+        application::write_secret(&self.secret, &member.to_text())?;
+        notice(format_args!(
+            "Saved the secret in {}. The output is its public leaf, for the group's list.",
+            self.secret.display()
+        ));
+        Ok(Report::value("leaf", member.leaf()))
+    }
 }
 
 #[derive(Debug, Args)]
@@ -142,9 +188,14 @@ impl Application for App {
                 profile.deploy(NAME, &parameters, &options)
             }),
             Command::Attach(attach) => attach.run::<Parameters>(),
-            Command::NewIdentity { secret } => new_identity(&secret),
+            Command::NewIdentity(identity) => identity.run(),
+            Command::Leaf { secret } => {
+                let member: Identity = read_secret(&secret)?;
+                Ok(Report::value("leaf", member.leaf()))
+            }
             Command::Add(change) => {
                 let leaves = read_leaves(&change.leaves)?;
+                reject_addresses(&leaves).map_err(Error::file(&change.leaves))?;
                 change.place.run(|profile| {
                     profile.deployment_or(NAME, Parameters::of_sender)?;
                     GroupContract::open(profile, change.list.as_ref())?.add(&leaves)
@@ -178,6 +229,7 @@ impl Application for App {
             }
             Command::Root(root) => root.run(),
             Command::Prove(prove) => prove.run(),
+            Command::Nullifier(nullifier) => nullifier.run(),
         }
     }
 
@@ -206,17 +258,6 @@ impl Application for App {
             next: "merkle new-identity --secret ann.secret >> leaves.txt",
         })
     }
-}
-
-/// Creates an identity. Standard output gets only its leaf, so that it can be appended to a list.
-fn new_identity(secret: &Path) -> Result<Report> {
-    let member = Identity::random(&mut OsRng);
-    application::write_secret(secret, &member.to_text())?;
-    notice(format_args!(
-        "Saved the secret in {}. The output is its public leaf, for `zk-prove merkle add --leaves FILE`.",
-        secret.display()
-    ));
-    Ok(Report::value("leaf", member.leaf()))
 }
 
 fn read_leaves(path: &Path) -> Result<Vec<Fr>> {

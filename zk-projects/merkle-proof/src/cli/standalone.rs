@@ -1,22 +1,26 @@
-//! `root` and `prove`, for the user's own contract or server. They need only the list's file.
+//! `root`, `prove` and `nullifier`, for the user's own contract or server. They need no chain.
 
 use std::path::PathBuf;
 
-use application::{ListSource, ProofArgs, Report, Result, read_secret};
+use application::{ListSource, ProofArgs, Report, Result, notice, read_secret};
 use ark_bn254::Fr;
 use clap::Args;
-use proof::field_text::parse;
+use gadgets::identity::reject_addresses;
+use gadgets::nullifier;
+use proof::field_text::{parse, parse_reduced};
 
 use super::group::read_list;
+use crate::list::anonymity_warning;
 use crate::statement::leaf_of_value;
-use crate::{List, Membership, PublicMembership};
+use crate::{Identity, List, Membership, PublicMembership};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
   zk-prove setup merkle
   root=$(zk-prove merkle root --list members.txt)
   zk-prove merkle prove --list members.txt --root $root \\
-      --secret ann.secret --scope 1 --signal 2";
+      --secret ann.secret --scope 1 --signal $(cast keccak yes)
+  zk-prove merkle nullifier --secret ann.secret --scope 1";
 
 #[derive(Debug, Args)]
 pub(super) struct Root {
@@ -33,7 +37,9 @@ impl Root {
         let leaves = if self.values {
             read_values(&self.list)?
         } else {
-            read_list(&self.list)?
+            let leaves = read_list(&self.list)?;
+            reject_addresses(&leaves)?;
+            leaves
         };
         Ok(Report::value("root", List::new(&leaves)?.root()))
     }
@@ -50,11 +56,13 @@ pub(super) struct Prove {
     /// File with the member's secret
     #[arg(long, value_name = "FILE", required_unless_present = "value")]
     secret: Option<PathBuf>,
-    /// The verifier's scope. A member's proofs for one scope have the same nullifier
-    #[arg(long, value_name = "NUMBER", value_parser = parse::<Fr>, required_unless_present = "value")]
+    /// The verifier's scope, modulo the field's order. A member's proofs for one scope have the
+    /// same nullifier
+    #[arg(long, value_name = "NUMBER", value_parser = parse_reduced, required_unless_present = "value")]
     scope: Option<Fr>,
-    /// Number to which the proof is bound, such as a recipient's address or the hash of a message
-    #[arg(long, value_name = "NUMBER", value_parser = parse::<Fr>)]
+    /// Number to which the proof is bound, modulo the field's order, such as a recipient's address
+    /// or the 256-bit hash of a message
+    #[arg(long, value_name = "NUMBER", value_parser = parse_reduced)]
     signal: Fr,
     /// Public value to find in a list of values, with the statement `merkle-public`. Such a proof
     /// has no nullifier, and does not authenticate the prover
@@ -69,10 +77,15 @@ impl Prove {
         match (&self.secret, self.scope, self.value) {
             (Some(secret), Some(scope), _) => {
                 let member = read_secret(secret)?;
-                let list = List::with_root(&read_list(&self.list)?, self.root)?;
+                let leaves = read_list(&self.list)?;
+                let list = List::with_root(&leaves, self.root)?;
                 let (public, private) = list.prepare_signal(&member, scope, self.signal)?;
 
                 let proof = self.files.prove::<Membership>(&public, &private)?;
+                if let Some(warning) = anonymity_warning(&leaves) {
+                    notice(format_args!("WARNING: {warning}."));
+                }
+
                 let text = format!("{} {}", proof.calldata, public.nullifier);
                 Ok(Report::from_parts(text, &proof.json))
             }
@@ -85,6 +98,24 @@ impl Prove {
             }
             _ => unreachable!("the parser requires a secret and a scope, or a value"),
         }
+    }
+}
+
+#[derive(Debug, Args)]
+pub(super) struct Nullifier {
+    /// File with the member's secret
+    #[arg(long, value_name = "FILE")]
+    secret: PathBuf,
+    /// The verifier's scope, modulo the field's order
+    #[arg(long, value_name = "NUMBER", value_parser = parse_reduced)]
+    scope: Fr,
+}
+
+impl Nullifier {
+    pub(super) fn run(&self) -> Result<Report> {
+        let member: Identity = read_secret(&self.secret)?;
+        let nullifier = nullifier::scoped(member.secret(), self.scope);
+        Ok(Report::value("nullifier", nullifier))
     }
 }
 

@@ -3,10 +3,9 @@
 use std::path::Path;
 
 use alloy_primitives::{Address, U256};
-use application::{
-    Amount, Error, Event, Profile, Report, Result, SMALL_ANONYMITY_SET, TimedProof, json, notice,
-};
+use application::{Amount, Error, Event, Profile, Report, Result, TimedProof, json, notice};
 use ark_bn254::Fr;
+use gadgets::merkle::SMALL_ANONYMITY_SET;
 use proof::files::json;
 use proof::verify::Proof;
 use relayer::{Included, Route};

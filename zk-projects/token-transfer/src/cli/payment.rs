@@ -1,10 +1,9 @@
 //! Deposits, transfers and withdrawals. A repeated command continues the earlier payment.
 
 use alloy_primitives::{Address, U256};
-use application::{
-    Error, ErrorKind, Profile, Report, Result, SMALL_ANONYMITY_SET, TimedProof, json, notice,
-};
+use application::{Error, ErrorKind, Profile, Report, Result, TimedProof, json, notice};
 use ark_std::rand::rngs::OsRng;
+use gadgets::merkle::SMALL_ANONYMITY_SET;
 use relayer::{Included, Route, RouteArgs};
 use smart_contracts::abi::ShieldedToken::depositCall;
 

@@ -13,6 +13,7 @@ use ark_std::rand::rngs::OsRng;
 use clap::{Args, value_parser};
 use command_line::print_to_stderr;
 use gadgets::identity::Identity;
+use gadgets::identity::reject_addresses;
 use serde_json::{Map, Value};
 
 use super::VoteArgs;
@@ -101,7 +102,11 @@ pub(super) struct Deploy {
 impl Deploy {
     pub(super) fn run(self) -> Result<Report> {
         let leaves = match &self.voter_list {
-            Some(path) => read_leaves(path)?,
+            Some(path) => {
+                let leaves = read_leaves(path)?;
+                reject_addresses(&leaves).map_err(Error::file(path))?;
+                leaves
+            }
             None => (1..=self.voters.unwrap_or_default())
                 .map(create_voter)
                 .collect::<Result<_>>()?,

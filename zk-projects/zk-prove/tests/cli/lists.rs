@@ -237,3 +237,47 @@ fn change_survives_a_reorganisation_of_final_blocks() {
         grep -v '#' members.txt | cmp - <(seq 5)";
     run_script_on_node(&["--slots-in-an-epoch", "1"], script);
 }
+
+#[test]
+fn addresses_are_rejected_as_leaves() {
+    Shell::new().run(
+        "echo 0x70997970C51812dc3A010C7d01b50e0d17dc79C8 > list
+        refused address zk-prove merkle root --list list
+        refused address zk-prove merkle add --leaves list
+        refused address zk-prove vote deploy --question q --option a --option b --trustees 1 --voter-list list
+        zk-prove merkle root --list list --values",
+    );
+}
+
+#[test]
+fn derived_identity_depends_only_on_seed_and_label() {
+    Shell::new().run(
+        "leaf() { zk-prove merkle new-identity --secret $1 --label $2 --seed <(printf %064d $3); }
+        first=$(leaf first shop 1)
+        test $first = $(zk-prove merkle leaf --secret first)
+        test $first = $(leaf again shop 1)
+        test $first != $(leaf other-label mint 1)
+        test $first != $(leaf other-seed shop 2)
+        refused '32 to 65 bytes' zk-prove merkle new-identity --secret weak --label shop --seed <(echo cafe)",
+    );
+}
+
+#[test]
+#[ignore = "slow"]
+fn membership_proof_warns_of_a_weak_key_and_list() {
+    Shell::new().run(
+        "zk-prove setup merkle
+        zk-prove merkle new-identity --secret ann > list
+        prove() {
+            zk-prove merkle prove --secret ann --list list --root $(zk-prove merkle root --list list) --scope 1 --signal 2 2> warnings
+        }
+
+        prove | grep $(zk-prove merkle nullifier --secret ann --scope 1)
+        grep 'development key' warnings
+        grep 'can guess' warnings
+
+        seq 9 >> list
+        prove
+        test $(grep -c 'can guess' warnings) = 0",
+    );
+}

@@ -77,6 +77,3 @@ pub use serde_json::json;
 pub use standalone::{ProofArgs, WrittenProof};
 pub use stores::StoreHandle;
 pub use zk_program::{CheckedKeyCache, Circuit};
-
-/// Number of deposits or members below which a command warns that an observer can guess the user.
-pub const SMALL_ANONYMITY_SET: u64 = 10;

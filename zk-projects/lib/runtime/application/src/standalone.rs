@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use smart_contracts::words::proof_argument;
 use zk_program::KeyDirectory;
 
-use crate::{Error, Frontend, LoadedProver, Result, checked_keys, files};
+use crate::{Error, Frontend, LoadedProver, Result, checked_keys, files, notice};
 
 /// The options of a command that writes a proof to files.
 #[derive(Debug, Args)]
@@ -56,6 +56,9 @@ impl ProofArgs {
             frontend,
         };
         let timed = loaded.prove(public, private)?;
+        if loaded.is_insecure() {
+            notice("WARNING: this is an insecure development key. Its creator can forge proofs.");
+        }
 
         let calldata = proof_argument(&timed.proof);
         let mut json = json!({ "calldata": calldata.to_string(), "key": manifest.origin });

@@ -104,7 +104,7 @@ function setActivity(text) {
 
 async function register() {
   setActivity("Creating your secret …");
-  const { leaf } = await storeOnce("voter", () => run("vote-new-voter"));
+  const { leaf } = await storeOnce("voter", () => run("new-identity"));
   const body = JSON.stringify({ invitation, leaf });
   state = await (await request("/register", { method: "POST", body })).json();
 }

@@ -72,6 +72,9 @@ pub use circuit::{PathVariables, path_root, update_roots};
 use crate::encoding::{number_bytes, read_number};
 use crate::poseidon::hash;
 
+/// Number of deposits or members below which a prover warns that an observer can guess the user.
+pub const SMALL_ANONYMITY_SET: u64 = 10;
+
 /// A tree in which each node has two children.
 pub type Binary = MerkleParams<1>;
 /// A tree in which each node has four children.
