@@ -16,6 +16,8 @@ contract AllowlistMint is ERC721, Ownable2Step {
 
     /// The order of BN254's scalar field. Every public input must be below it.
     uint256 private constant R = 0x30644e72e131a029b85045b68181585d2833e84879b9709143e1f593f0000001;
+    /// The chain ID of anvil, Hardhat and `forge test`.
+    uint256 private constant LOCAL_CHAIN = 31337;
 
     Verifier public immutable verifier = new Verifier();
 
@@ -28,6 +30,12 @@ contract AllowlistMint is ERC721, Ownable2Step {
     mapping(uint256 nullifier => bool) public isUsed;
 
     constructor(address owner_, uint256 root_) ERC721("Allowlist", "LIST") Ownable(owner_) {
+        // The creator of a development key can forge proofs, and so mint without limit.
+        require(
+            block.chainid == LOCAL_CHAIN || verifier.setup() == "ceremony with contributions",
+            "insecure key: export the verifier of a ceremony's key, see README.md"
+        );
+
         _setRoot(root_);
     }
 
