@@ -28,6 +28,7 @@ impl Run {
         let store_limits = StoreLimitsBuilder::new()
             .memory_size(limits.memory_bytes.unwrap_or(usize::MAX))
             .memories(1)
+            .tables(1)
             .table_elements(MAX_TABLE_ELEMENTS)
             .instances(1)
             .build();

@@ -21,6 +21,9 @@ use crate::native::{Assignment, Initializer, NATIVE, Native};
 
 /// Number of assignments from which one native call is faster than inline copies.
 const MIN_INITIALIZER: usize = 6;
+/// Factor by which a function may grow. Valid code stays below it, because it must push each
+/// operand.
+const MAX_GROWTH: usize = 16;
 /// The size of an element, as an operand.
 const ELEMENT: i32 = ELEMENT_BYTES as i32;
 
@@ -56,6 +59,9 @@ pub(super) fn rewrite(
     };
     while !reader.rest.is_empty() {
         rewriter.step(&mut reader)?;
+        if rewriter.code.len() > MAX_GROWTH * (body.as_bytes().len() - reader.rest.len()) {
+            return None;
+        }
     }
 
     let added = [(1, ValType::I64), (rewriter.temporaries, ValType::I32)].map(|(count, kind)| {
@@ -141,7 +147,7 @@ struct Rewriter<'a> {
 }
 
 impl Rewriter<'_> {
-    /// Rewrites the next operator, or the array copy that begins with it.
+    /// Rewrites the next operator.
     fn step(&mut self, reader: &mut Reader<'_>) -> Option<()> {
         if self.stack.is_empty() && self.assignments.is_empty() {
             self.live_temporaries = 0;
@@ -154,9 +160,11 @@ impl Rewriter<'_> {
             Operator::I32Add if self.stack.len() >= 2 => self.add(),
             Operator::I32Mul if self.stack.len() >= 2 => self.multiply(),
             Operator::Call { function_index } => self.call(function_index),
-            Operator::Block { .. } if self.array_copy(reader).is_some() => {}
             _ => {
                 self.flush();
+                if let Operator::Block { .. } = operator {
+                    self.array_copy(reader);
+                }
                 self.code.extend(bytes);
             }
         }
@@ -351,11 +359,9 @@ impl Rewriter<'_> {
         code.end();
     }
 
-    /// Replaces the block that has just begun if it is circom's loop for copying an array.
-    ///
-    /// The loop and `memory.copy` differ only if the target begins within the source, and Circom
-    /// has no slices with which that could be written.
-    fn array_copy(&mut self, reader: &mut Reader<'_>) -> Option<()> {
+    /// Emits a fast path if the block that begins at `reader` is circom's loop for copying an
+    /// array. The loop then finds nothing left to copy.
+    fn array_copy(&mut self, reader: &Reader<'_>) -> Option<()> {
         let mut ahead = reader.clone();
         let mut local_after = |skipped| {
             let mut operators = std::iter::from_fn(|| ahead.next_operator());
@@ -386,10 +392,15 @@ impl Rewriter<'_> {
                 .local_set(address);
         }
         code.br(0).end().end();
-        reader.rest = reader.rest.strip_prefix(&expected[..])?;
+        reader.rest.strip_prefix(&expected[..])?;
 
-        self.flush();
+        // If the target begins within the source, the loop repeats elements, unlike `memory.copy`.
+        // This happens when circom before 2.2 assigns a short array to a longer one.
         let code = &mut self.sink();
+        code.local_get(target).local_get(source).i32_sub();
+        code.local_get(count).i32_const(ELEMENT).i32_mul();
+        code.i32_ge_u().if_(BlockType::Empty);
+
         code.local_get(count)
             .i32_const(ELEMENT)
             .i32_mul()
@@ -406,7 +417,7 @@ impl Rewriter<'_> {
                 .i32_add()
                 .local_set(address);
         }
-        code.i32_const(0).local_set(count);
+        code.i32_const(0).local_set(count).end();
         Some(())
     }
 }

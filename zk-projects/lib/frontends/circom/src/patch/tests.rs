@@ -14,6 +14,7 @@ use crate::tests::{CIRCOM_2_0_3, CIRCOM_2_0_8};
 use crate::{Calculator, Limits};
 
 const LANGUAGE: &[u8] = include_bytes!("../../golden/language-2.2.3.wasm");
+const OVERLAP: &[u8] = include_bytes!("../../golden/overlap-2.1.9.wasm");
 
 /// Addresses in the unused part of the generator's stack.
 const RESULT: u32 = 60_000;
@@ -196,6 +197,14 @@ fn patched_generator_computes_the_witness_of_circom() {
             "a = {a}, b = {b}"
         );
     }
+}
+
+#[test]
+fn overlapping_array_copy_repeats_elements_as_in_circom() {
+    let inputs = &[("x".to_owned(), vec![Fr::from(5)])].into_iter().collect();
+    let expected = unpatched(OVERLAP).witness(inputs).unwrap();
+    assert_eq!(expected[1..7], [5, 6, 5, 6, 5, 6].map(Fr::from));
+    assert_eq!(*patched(OVERLAP).witness(inputs).unwrap(), *expected);
 }
 
 #[test]
