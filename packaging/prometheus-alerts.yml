@@ -181,3 +181,22 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Old versions of values fill the disk. Check that a TiKV client runs garbage collection."
+  - name: Only --store
+    rules:
+      - alert: KeyproofStoreUnreachable
+        expr: kvs_store_up == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} gets no answers from TiKV. Its /healthz names the silent part. Check the cluster and the network."
+      - alert: KeyproofStoreTransactionsFail
+        expr: increase(kvs_store_failed_transactions_total[5m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Transactions of {{ $labels.instance }} fail. Check TiKV for full disks and regions without a leader."
+      - alert: KeyproofSafePointStopped
+        expr: kvs_store_safe_point_age_seconds > 40 * 60
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "TiKV collects no garbage, so its disks fill up. Start every server with --store-gc, and check their logs."

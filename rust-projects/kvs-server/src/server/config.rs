@@ -48,12 +48,12 @@ pub struct Args {
     /// Experimental: keep the data in a cluster that several servers can share. Needs the
     /// build of `cargo xtask install`
     #[arg(long, value_name = "tikv://HOST:PORT/NAMESPACE",
-        conflicts_with_all = ["engine", "data_dir", "sync", "sync_interval_ms", "max_memory_policy", "cache_mib"])]
+        conflicts_with_all = ["engine", "data_dir", "sync", "sync_interval_ms", "max_memory_policy", "max_data_size", "cache_mib"])]
     #[arg(help_heading = "External store (experimental)")]
     pub store: Option<StoreAddress>,
 
     /// Let the --store cluster garbage-collect MVCC versions superseded over ten minutes ago.
-    /// Affects all its applications; do not use it with TiDB
+    /// Pass it to every server. Affects all the cluster's applications; do not use it with TiDB
     #[arg(long, requires = "store")]
     #[arg(help_heading = "External store (experimental)")]
     pub store_gc: bool,

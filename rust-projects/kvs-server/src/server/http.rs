@@ -9,29 +9,6 @@ use storage::file::{FileSystem, RealFs};
 
 use super::host::ServerHost;
 
-/// The pages of a server with `--store`, which knows only its clients.
-#[cfg(feature = "tikv")]
-pub(super) struct Stateless {
-    pub(super) clients: std::sync::Arc<resp_server::Clients>,
-}
-
-#[cfg(feature = "tikv")]
-impl Monitored for Stateless {
-    async fn metrics(&self) -> String {
-        let mut page = Page::default();
-        self.clients.stats().add_metrics(&mut page);
-        page.into_text()
-    }
-
-    async fn health(&self) -> Result<(), String> {
-        Ok(())
-    }
-
-    async fn status(&self) -> Status {
-        Status::of_server("serving", None)
-    }
-}
-
 impl Monitored for ServerHost {
     async fn metrics(&self) -> String {
         metrics(self)

@@ -42,3 +42,16 @@ tests:
       - { series: kvs_disk_available_bytes, values: 21+0x10 }
     promql_expr_test:
       - { eval_time: 10m, expr: *firing }
+
+  - name: The safe point advances every ten minutes, until its collectors die after 30
+    interval: 1m
+    input_series:
+      - { series: kvs_store_safe_point_age_seconds, values: 600+60x9 600+60x9 600+60x9 600+60x40 }
+      - { series: kvs_store_up, values: 1+0x66 0+0x3 }
+    promql_expr_test:
+      - { eval_time: 60m, expr: *firing }
+      - eval_time: 69m
+        expr: *firing
+        exp_samples:
+          - { labels: '{alertname="KeyproofSafePointStopped"}', value: 1 }
+          - { labels: '{alertname="KeyproofStoreUnreachable"}', value: 1 }

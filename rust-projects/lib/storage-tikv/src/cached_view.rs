@@ -9,7 +9,8 @@ use storage::{Direction, Entries, KeyRange, Keys, Reader, Result};
 use crate::{MAX_KEY_BYTES, View};
 
 /// A [`View`] that caches values. A cache miss also fetches the keys that are expected next: first
-/// those of the last [`Reader::prefetch`], then the declared ones. Scans are not cached.
+/// those of [`CachedView::expect`] and of the last [`Reader::prefetch`], then the declared ones.
+/// Scans are not cached.
 pub struct CachedView<'a> {
     view: &'a View,
     cache: Mutex<Cache<'a>>,
@@ -18,6 +19,7 @@ pub struct CachedView<'a> {
 struct Cache<'a> {
     values: HashMap<Bytes, Option<Bytes>>,
     bytes: usize,
+    expected: BTreeSet<Bytes>,
     announced: VecDeque<Bytes>,
     declared: Box<dyn Iterator<Item = Bytes> + Send + 'a>,
 }
@@ -33,6 +35,7 @@ impl<'a> CachedView<'a> {
         let cache = Mutex::new(Cache {
             values: HashMap::new(),
             bytes: 0,
+            expected: BTreeSet::new(),
             announced: VecDeque::new(),
             declared: Box::new(declared),
         });
@@ -42,6 +45,14 @@ impl<'a> CachedView<'a> {
     /// Returns true if reading `key` needs no request.
     pub fn is_cached(&self, key: &[u8]) -> bool {
         self.cache().values.contains_key(key)
+    }
+
+    /// Adds `key` to the keys that the next cache miss also fetches.
+    pub fn expect(&self, key: Bytes) {
+        let cache = &mut *self.cache();
+        if !cache.values.contains_key(&key) {
+            cache.expected.insert(key);
+        }
     }
 
     fn cache(&self) -> MutexGuard<'_, Cache<'a>> {
@@ -62,8 +73,9 @@ impl Reader for CachedView<'_> {
         }
 
         let announced = std::iter::from_fn(|| cache.announced.pop_front());
-        let expected = announced.chain(&mut cache.declared);
-        let unknown = expected.filter(|key| !cache.values.contains_key(key));
+        let expected = std::mem::take(&mut cache.expected).into_iter();
+        let wanted = expected.chain(announced).chain(&mut cache.declared);
+        let unknown = wanted.filter(|key| !cache.values.contains_key(key));
         let mut keys = BTreeSet::from_iter(unknown.take(Self::BATCH_KEYS - 1));
         keys.insert(Bytes::copy_from_slice(key));
 

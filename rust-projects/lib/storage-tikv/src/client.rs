@@ -53,8 +53,8 @@ impl Client {
     /// # Errors
     /// [`Error::Unreachable`]; [`Error::Backend`] if the cluster refuses transactions.
     pub(crate) fn connect(address: &Address, options: &Options) -> Result<Self> {
-        let worker = Worker::start()?;
         let cluster = Arc::new(Cluster::new(address));
+        let worker = Worker::start(Arc::clone(&cluster))?;
         let routes = Routes::new(Arc::clone(&cluster));
         let mut session = Session {
             routes: routes.clone(),
@@ -146,7 +146,7 @@ struct Worker {
 }
 
 impl Worker {
-    fn start() -> Result<Self> {
+    fn start(cluster: Arc<Cluster>) -> Result<Self> {
         let start_error = |source| Error::io("start", "the client's thread".as_ref(), source);
         let runtime = Builder::new_current_thread()
             .enable_all()
@@ -155,8 +155,11 @@ impl Worker {
         let handle = runtime.handle().clone();
 
         let (stop, stopped) = oneshot::channel();
-        // An error means that the sender was dropped, which is also a request to stop.
-        let body = move || drop(runtime.block_on(stopped));
+        let body = move || {
+            // An error means that the sender was dropped, which is also a request to stop.
+            drop(runtime.block_on(stopped));
+            runtime.block_on(cluster.cleanups.wait_for_all());
+        };
         let thread = std::thread::Builder::new()
             .name("tikv-client".into())
             .spawn(body)

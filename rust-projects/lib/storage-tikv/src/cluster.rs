@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::error::Error as _;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use percolator::Timestamp;
@@ -14,6 +14,7 @@ use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity
 use tonic::{Code, Response, Status};
 
 use crate::address::{Address, TlsFiles};
+use crate::cleanup::Cleanups;
 use crate::retry::{ATTEMPT_TIMEOUT, Attempt, Backoff, Failure, check_header, within};
 use crate::timestamps::TimestampStream;
 
@@ -31,7 +32,21 @@ pub(crate) type RpcResult<T> = std::result::Result<Response<T>, Status>;
 pub(crate) struct Cluster {
     address: Address,
     state: Mutex<State>,
+    pub(crate) cleanups: Cleanups,
+    pub(crate) observer: OnceLock<Box<Observer>>,
 }
+
+/// The part of a cluster that has answered a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Peer {
+    /// The placement driver (PD), which issues timestamps.
+    Driver,
+    /// The store that leads a region.
+    Store,
+}
+
+/// A function that is called with the duration of each successful request.
+pub(crate) type Observer = dyn Fn(Peer, Duration) + Send + Sync;
 
 #[derive(Default)]
 struct State {
@@ -60,6 +75,15 @@ impl Cluster {
         Self {
             address: address.clone(),
             state: Mutex::default(),
+            cleanups: Cleanups::default(),
+            observer: OnceLock::new(),
+        }
+    }
+
+    /// Reports that `peer` has just answered a request that was sent at `began`.
+    pub(crate) fn observe(&self, peer: Peer, began: Instant) {
+        if let Some(observer) = self.observer.get() {
+            observer(peer, began.elapsed());
         }
     }
 
@@ -210,9 +234,13 @@ impl Cluster {
                 self.update_members(driver.clone(), cluster_id).await;
                 send(driver, Some(header)).await
             };
-            let deadline = Instant::now() + ATTEMPT_TIMEOUT;
+            let began = Instant::now();
+            let deadline = began + ATTEMPT_TIMEOUT;
             let failure = match within(until.min(deadline), attempt).await {
-                Ok(answer) => return Ok(answer),
+                Ok(answer) => {
+                    self.observe(Peer::Driver, began);
+                    return Ok(answer);
+                }
                 Err(failure) => failure,
             };
 

@@ -18,10 +18,11 @@ use tokio::time::Instant;
 
 use crate::Address;
 use crate::client::{Client, WaitLimits};
-use crate::cluster::backend_error;
+use crate::cluster::{Peer, backend_error};
 use crate::hot_keys::HotKeys;
 use crate::pessimistic::PessimisticTransaction;
 use crate::retry::Backoff;
+use crate::session::Session;
 use crate::view::{Fetch, View, failed};
 use crate::write::{Commit, CommitOutcome, LockOwner};
 
@@ -181,6 +182,41 @@ impl TikvEngine {
     /// Returns the cluster's address.
     pub fn address(&self) -> &Address {
         self.client.cluster.address()
+    }
+
+    /// Calls `observer` with the duration of each request that succeeds from now on, also in
+    /// clones. It runs on the client's thread, and must not block. Only the first call has an
+    /// effect.
+    pub fn observe_requests(&self, observer: impl Fn(Peer, Duration) + Send + Sync + 'static) {
+        let _ = self.client.cluster.observer.set(Box::new(observer));
+    }
+
+    /// Waits briefly until the secondary keys of all transactions are committed. If the process
+    /// ends earlier, nothing is lost, but other clients must resolve the locks. Dropping the last
+    /// clone also waits.
+    pub fn finish_commits(&self) {
+        let wait = |session: Session| async move {
+            session.cluster.cleanups.wait_for_all().await;
+            Ok(())
+        };
+        let _ = self.client.run(wait);
+    }
+
+    /// Returns how far the safe point of garbage collection lies behind the cluster's time. If it
+    /// was never set, that is the time since 1970.
+    ///
+    /// # Errors
+    /// [`Error::Unreachable`].
+    pub fn safe_point_age(&self) -> Result<Duration> {
+        self.client.run(|session| async move {
+            let safe_point_ms = session.safe_point().await?.physical_ms();
+            let now_ms = session
+                .cluster
+                .timestamp(session.until)
+                .await?
+                .physical_ms();
+            Ok(Duration::from_millis(now_ms.saturating_sub(safe_point_ms)))
+        })
     }
 
     /// Returns the current content of the namespace.

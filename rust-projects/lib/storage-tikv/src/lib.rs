@@ -41,13 +41,14 @@
 //! # How it works
 //!
 //! `engine` and `view` implement the traits, and run each operation on the thread of `client`.
-//! `read` reads, `write` commits, `pessimistic` queues for contended keys, `locks` resolves the
-//! locks of other transactions, and `gc` moves the safe point. Below them, `routes` sends requests
-//! to region leaders, `cluster` and `timestamps` talk to the placement driver (PD), and `retry` and
-//! `outages` decide what follows a failure.
+//! `read` reads, `write` and `cleanup` commit, `pessimistic` queues for contended keys, `locks`
+//! resolves the locks of other transactions, and `gc` moves the safe point. Below them, `routes`
+//! sends requests to region leaders, `cluster` and `timestamps` talk to the placement driver (PD),
+//! and `retry` and `outages` decide what follows a failure.
 
 mod address;
 mod cached_view;
+mod cleanup;
 mod client;
 mod cluster;
 mod engine;
@@ -68,6 +69,7 @@ mod write;
 pub use address::{Address, AddressError};
 pub use cached_view::CachedView;
 pub use client::WaitLimits;
+pub use cluster::Peer;
 pub use engine::{Changes, MAX_BATCH_KEYS, MAX_KEY_BYTES, Options, TikvEngine};
 pub use location::{Location, LocationError};
 pub use percolator::Timestamp;

@@ -189,6 +189,8 @@ impl PessimisticTransaction {
         session: &Session,
         keys: &[Bytes],
     ) -> Result<(usize, Vec<kv::KeyError>)> {
+        session.cluster.cleanups.wait_for_keys(keys.iter()).await;
+
         let send = |route: Route| async move {
             let request = self.request(session, &route, route.leading_keys(keys, MAX_KEYS));
             route.store().kv_pessimistic_lock(request).await

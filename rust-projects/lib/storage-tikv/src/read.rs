@@ -88,6 +88,9 @@ impl Session {
         mode: ReadMode,
         limit: &mut usize,
     ) -> Result<(kv::BatchGetResponse, usize)> {
+        let wanted = keys.iter().take(*limit);
+        self.cluster.cleanups.wait_for_keys(wanted).await;
+
         loop {
             let max = *limit;
             let count = |route: &Route| route.leading_keys(keys, max).len();
@@ -230,6 +233,8 @@ impl Session {
     pub(crate) async fn scan(&self, mut scan: Scan) -> Result<Page> {
         let reverse = scan.direction == Direction::Reverse;
         let mut waits = LockWait::new(scan.at, scan.max_lock_age);
+        let range = &scan.start..&scan.end;
+        self.cluster.cleanups.wait_for_range(range).await;
 
         loop {
             // A key in the region to ask. A reverse scan begins in the region just below its end.

@@ -17,7 +17,7 @@ use storage::{Error, KeyRange, Result};
 use tokio::time::Instant;
 use tonic::transport::Channel;
 
-use crate::cluster::{Cluster, RpcResult};
+use crate::cluster::{Cluster, Peer, RpcResult};
 use crate::outages::{Outage, Outages};
 use crate::retry::{ATTEMPT_TIMEOUT, Attempt, Backoff, Failure, check_header, within};
 
@@ -442,7 +442,8 @@ impl Routes {
         send: impl FnOnce(Route) -> F,
     ) -> Attempt<R> {
         let mut limited = route.clone();
-        let time_left = (until - Instant::now()).max(Duration::from_millis(1));
+        let began = Instant::now();
+        let time_left = (until - began).max(Duration::from_millis(1));
         limited.context.max_execution_duration_ms = time_left.as_millis() as u64;
 
         let request = send(limited);
@@ -454,6 +455,7 @@ impl Routes {
 
         let mut reply = reply?;
         let Some(error) = reply.take_region_error() else {
+            self.cluster.observe(Peer::Store, began);
             return Ok(reply);
         };
         Box::pin(self.correct_route(route, &error, until)).await;

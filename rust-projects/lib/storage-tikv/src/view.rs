@@ -130,6 +130,32 @@ impl View {
         direction: Direction,
         fetch: Fetch,
     ) -> impl Iterator<Item = Result<(Bytes, Bytes)>> + Send + use<> {
+        self.start_walk(range, direction, fetch)
+    }
+
+    /// Returns the first `limit` keys in `range`. Unlike a scan, it does not read ahead, so the
+    /// store passes no tombstones beyond them.
+    ///
+    /// # Errors
+    /// As [`Reader::get`].
+    pub fn first_keys(
+        &self,
+        range: &KeyRange,
+        direction: Direction,
+        limit: u32,
+    ) -> Result<Vec<Bytes>> {
+        let mut walk = self.start_walk(range, direction, Fetch::KeysOnly);
+        let mut keys = Vec::new();
+        while let limit @ 1.. = limit.saturating_sub(keys.len() as u32)
+            && let Some(scan) = walk.next.take()
+        {
+            walk.load(&Scan { limit, ..scan })?;
+            keys.extend(walk.page.by_ref().map(|(key, _)| key));
+        }
+        Ok(keys)
+    }
+
+    fn start_walk(&self, range: &KeyRange, direction: Direction, fetch: Fetch) -> Walk {
         let first = |(start, end)| Scan {
             at: self.at,
             start,

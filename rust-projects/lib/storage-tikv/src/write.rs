@@ -118,6 +118,8 @@ impl Commit {
         for mutation in &self.mutations {
             routes.check_available(&mutation.key)?;
         }
+        let keys = self.mutations.iter().map(|mutation| &mutation.key);
+        cluster.cleanups.wait_for_keys(keys).await;
 
         // Try to commit in one phase. If that is not possible, the loop ends with the mutations
         // whose keys still need locks.
@@ -216,23 +218,18 @@ impl Commit {
     /// Locks the keys of `mutations`. After a refusal, removes the locks, and returns its errors.
     async fn prewrite_all(&self, mutations: &[kv::Mutation]) -> Result<Option<Vec<kv::KeyError>>> {
         let Session { routes, until, .. } = &self.session;
-        let mut first = routes
+        let parts = routes
             .by_region(mutations, |mutation| &mutation.key, *until)
             .await?;
-        // The primary key comes first: heartbeats need its lock, and of two transactions with the
-        // same keys, one then gets all locks. A pessimistic transaction has its locks already.
-        let others = match self.for_update_ts {
-            None => first.split_off(first.len().min(1)),
-            Some(_) => Vec::new(),
-        };
 
+        // Two transactions can each get some of the locks, so that both abort. Their next attempts
+        // are pessimistic, and take turns.
         let refusal = Refusal::new();
-        let mut locked = Vec::new();
-        for parts in [first, others] {
+        let lock = |part| {
             let refusal = &refusal;
-            let lock = |part| async move { Ok(self.prewrite_sequentially(part, refusal).await) };
-            locked.extend(in_parallel(parts, lock).await?);
-        }
+            async move { Ok(self.prewrite_sequentially(part, refusal).await) }
+        };
+        let locked = in_parallel(parts, lock).await?;
 
         if refusal.get().is_some() {
             let mut locked = locked.concat();
@@ -272,7 +269,7 @@ impl Commit {
         &mutations[..locked]
     }
 
-    /// Commits the primary key and the following keys in its region. Then commits the others.
+    /// Commits the primary key and the following keys in its region. Starts to commit the others.
     async fn commit_locked(&self, commit_ts: Timestamp) -> Result<CommitOutcome> {
         let is_before = |mutation: &kv::Mutation| mutation.key < self.primary();
         let position = self.mutations.partition_point(is_before);
@@ -293,8 +290,11 @@ impl Commit {
             Ok((kv::CommitResponse { error: None, .. }, route)) => {
                 // The commit of the primary key has decided the transaction.
                 let count = self.fitting_mutations(from_primary, &route).len();
-                let secondaries = [before, &from_primary[count..]].concat();
-                self.finish(&secondaries, commit_ts).await;
+                let secondaries = [keys_of(before), keys_of(&from_primary[count..])].concat();
+                if !secondaries.is_empty() {
+                    let work = self.resolve_locks(secondaries.clone(), commit_ts);
+                    self.session.cluster.cleanups.run(secondaries, work).await;
+                }
                 return Ok(CommitOutcome::Committed);
             }
             Ok(_) => "the commit was refused".to_owned(),
@@ -313,12 +313,17 @@ impl Commit {
 
     /// Commits the locks of `mutations`, or removes them if `commit_ts` is [`ROLLBACK`].
     async fn finish(&self, mutations: &[kv::Mutation], commit_ts: Timestamp) {
-        // If this fails, the next client that meets the locks resolves them.
-        let _ = self
-            .session
-            .extended(CLEANUP_TIME)
-            .finish(&keys_of(mutations), self.owner.start_ts.0, commit_ts.0)
-            .await;
+        self.resolve_locks(keys_of(mutations), commit_ts).await;
+    }
+
+    /// Works like [`Self::finish`] for sorted keys, and can outlive the transaction.
+    fn resolve_locks(&self, keys: Vec<Bytes>, commit_ts: Timestamp) -> impl Future + use<> {
+        let session = self.session.extended(CLEANUP_TIME);
+        let start_ts = self.owner.start_ts;
+        async move {
+            // If this fails, the next client that meets the locks resolves them.
+            let _ = session.finish(&keys, start_ts.0, commit_ts.0).await;
+        }
     }
 
     /// Handles a refused prewrite. Resolves old locks that were in the way, so that the next

@@ -32,7 +32,8 @@ impl Metrics {
         self.get(&format!("kvs_requests_total{{{labels}}}"))
     }
 
-    pub(crate) fn parse(page: &str) -> Self {
+    /// Parses a page in the text format of Prometheus.
+    pub fn parse(page: &str) -> Self {
         let mut series = BTreeMap::new();
         for line in page.lines().filter(|line| !line.starts_with('#')) {
             let (name, value) = line.rsplit_once(' ').expect(line);
@@ -126,10 +127,8 @@ pub fn check_full_memory(port: u16, metrics_port: u16) {
 pub fn check_metrics_page(program: &str, page: &str) {
     for file in ["grafana-dashboard.json", "prometheus-alerts.yml"] {
         let text = fs::read_to_string(root().join("packaging").join(file)).expect(file);
-        // Each file has a part for both servers, and then the parts "Only kvs-server" and "Only
-        // kvs-node".
+        // Each file has a part for both servers, and then parts such as "Only kvs-node".
         let parts: Vec<_> = text.split("Only ").collect();
-        assert_eq!(parts.len(), 3, "{file}");
         let own = parts
             .iter()
             .find(|part| part.starts_with(program))

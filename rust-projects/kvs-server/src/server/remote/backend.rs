@@ -118,6 +118,7 @@ impl RemoteBackend {
                 _ => (Lane::Stalled, STALLED_PAUSE),
             };
             if Instant::now() + 2 * pause >= deadline {
+                store.metrics.failures.inc();
                 return JobOutcome::Blocked(obstacle);
             }
 

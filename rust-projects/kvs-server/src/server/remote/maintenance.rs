@@ -1,40 +1,66 @@
 //! The background threads that remove expired keys, deleted collections and old versions, and that
 //! poll the awaited keys.
 //!
-//! Each removed expiry entry leaves a deleted record that slows down scans. So a frequent sweep
-//! reads only the recent expiry times, and a rare sweep finds the keys that were missed or skipped.
+//! Each removed expiry entry and garbage record leaves a tombstone that slows down scans. So the
+//! frequent work reads only the recent expiry times, and the garbage of this server. Rare scans
+//! find what was skipped, or left behind by a dead server.
 
+use std::collections::BTreeSet;
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use commands::clock::StoreTime;
-use commands::keyspace::ExpiryList;
+use commands::keyspace::{self, ExpiryList};
 use executor::Request;
 use resp::Reply;
-use storage::{Direction, Reader, Result};
+use storage::{Batch, Direction, Reader, Result};
+use storage_tikv::Changes;
 
 use super::transaction::{self, JobOutcome, Lane};
 use super::{GC_AGE, POLL_PAUSE, Store, awaited};
 
 /// Pause between two frequent sweeps.
 const SWEEP_PAUSE: Duration = Duration::from_secs(1);
-/// Overlap of two frequent sweeps, in milliseconds. A slow transaction can commit a key after its
-/// expiry.
-const OVERLAP_MS: u64 = 5000;
+/// Overlap of two frequent sweeps. A slow transaction can commit a key after its expiry.
+const OVERLAP: Duration = Duration::from_secs(5);
 /// Maximum number of entries that one transaction removes.
 const STEP_ENTRIES: usize = 512;
 /// Number of transactions that a sweep runs at the same time, to keep up with the clients.
 const PARALLEL_STEPS: usize = 4;
 /// Longest pause before work that has failed is repeated.
 const RETRY_PAUSE: Duration = Duration::from_secs(30);
+/// Maximum number of deleted collections that one transaction reclaims.
+const STEP_COLLECTIONS: usize = 64;
+
+/// The engine keys of the garbage records that this server will reclaim.
+#[derive(Default)]
+pub(super) struct Garbage(Mutex<BTreeSet<Bytes>>);
+
+impl Garbage {
+    fn keys(&self) -> MutexGuard<'_, BTreeSet<Bytes>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn add<'a>(&self, keys: impl Iterator<Item = &'a Bytes>) {
+        for key in keys {
+            self.keys().insert(key.clone());
+        }
+    }
+}
 
 pub(super) fn start_gc(store: &Arc<Store>) -> io::Result<()> {
     repeat(store, GC_AGE, |store| store.engine.collect_garbage(GC_AGE))
 }
 
 pub(super) fn start_polling(store: &Arc<Store>) -> io::Result<()> {
+    repeat(store, SWEEP_PAUSE, |store| {
+        let age = store.engine.safe_point_age()?;
+        store.metrics.set_safe_point_age(age);
+        Ok(())
+    })?;
+
     let mut seen = Default::default();
     repeat(store, POLL_PAUSE, move |store| {
         awaited::poll(store, &mut seen)
@@ -46,28 +72,57 @@ pub(super) fn start_expiry(store: &Arc<Store>) -> io::Result<()> {
     repeat(store, SWEEP_PAUSE, move |store| {
         let now = store.time_of(&store.engine.view()?);
         let since = previous.get_or_insert(now);
-        let steady_ms = now.steady_ms.saturating_sub(since.steady_ms);
-        let unix_ms = now.unix_ms().saturating_sub(since.unix_ms());
-        sweep(store, now, steady_ms.max(unix_ms) + OVERLAP_MS)?;
+        sweep(store, now, ms_between(*since, now, OVERLAP))?;
         *since = now;
         Ok(())
     })?;
 
-    repeat(store, SWEEP_PAUSE, |store| {
-        // After a failure, the next round or another server continues.
-        while let Some(JobOutcome::Replies(replies)) = run_alone(store, Request::reclaim()) {
-            let has_more = replies == [Reply::Boolean(true)];
-            if !has_more {
-                break;
-            }
+    // The rare sweep goes back to the last one that has skipped nothing.
+    let mut complete = None;
+    repeat(store, GC_AGE, move |store| {
+        let now = store.time_of(&store.engine.view()?);
+        let max_age_ms = complete.map_or(u64::MAX, |since| ms_between(since, now, GC_AGE));
+        if sweep(store, now, max_age_ms)? {
+            complete = Some(now);
         }
         Ok(())
     })?;
 
-    // The rare sweep, over all expiry times.
+    repeat(store, SWEEP_PAUSE, reclaim)?;
     repeat(store, GC_AGE, |store| {
-        sweep(store, store.time_of(&store.engine.view()?), u64::MAX)
+        let keys = store
+            .engine
+            .scan_keys(&keyspace::garbage_range(), Direction::Forward);
+        store.garbage.add(keys.collect::<Result<Vec<_>>>()?.iter());
+        Ok(())
     })
+}
+
+/// Returns the milliseconds from `since` to `now` on the clock that has advanced more, plus
+/// `overlap`.
+fn ms_between(since: StoreTime, now: StoreTime, overlap: Duration) -> u64 {
+    let steady_ms = now.steady_ms.saturating_sub(since.steady_ms);
+    let unix_ms = now.unix_ms().saturating_sub(since.unix_ms());
+    steady_ms.max(unix_ms) + overlap.as_millis() as u64
+}
+
+/// Deletes the records of the collections in [`Store::garbage`].
+fn reclaim(store: &Store) -> Result<()> {
+    loop {
+        let keys = Vec::from_iter(store.garbage.keys().iter().take(STEP_COLLECTIONS).cloned());
+        if keys.is_empty() {
+            return Ok(());
+        }
+
+        let has_more = store.engine.transact(&[], |view| {
+            let mut batch = Batch::new();
+            let has_more = keyspace::reclaim_listed(&keys, view, &mut batch)?;
+            Ok::<_, storage::Error>((has_more, Changes::of(&batch, view)?))
+        })?;
+        if !has_more {
+            store.garbage.keys().retain(|key| !keys.contains(key));
+        }
+    }
 }
 
 /// Executes `request` in a transaction of its own.
@@ -107,8 +162,10 @@ fn repeat(
     std::thread::Builder::new().spawn(body).map(drop)
 }
 
-/// Removes the keys that have expired in the `max_age_ms` milliseconds before `now`.
-fn sweep(store: &Store, now: StoreTime, max_age_ms: u64) -> Result<()> {
+/// Removes the keys that have expired in the `max_age_ms` milliseconds before `now`. Returns false
+/// if it has skipped some.
+fn sweep(store: &Store, now: StoreTime, max_age_ms: u64) -> Result<bool> {
+    let mut is_complete = true;
     let view = store.engine.view()?;
     for list in ExpiryList::all() {
         let mut entries = view
@@ -117,22 +174,24 @@ fn sweep(store: &Store, now: StoreTime, max_age_ms: u64) -> Result<()> {
         while entries.peek().is_some() {
             let page = entries.by_ref().take(PARALLEL_STEPS * STEP_ENTRIES);
             let page = page.collect::<Result<Vec<_>>>()?;
-            std::thread::scope(|scope| {
+            std::thread::scope(|scope| -> Result<()> {
                 let steps = page
                     .chunks(STEP_ENTRIES)
                     .map(|step| scope.spawn(|| remove(store, step)));
-                // A panic has already printed its message.
-                Vec::from_iter(steps)
-                    .into_iter()
-                    .try_for_each(|step| step.join().unwrap_or(Ok(())))
+                for step in Vec::from_iter(steps) {
+                    // A panic has already printed its message.
+                    is_complete &= step.join().unwrap_or(Ok(false))?;
+                }
+                Ok(())
             })?;
         }
     }
-    Ok(())
+    Ok(is_complete)
 }
 
-/// Removes `entries` and their keys. Skips the keys that other transactions are using.
-fn remove(store: &Store, entries: &[Bytes]) -> Result<()> {
+/// Removes `entries` and their keys. Skips the keys that other transactions are using, and
+/// then returns false.
+fn remove(store: &Store, entries: &[Bytes]) -> Result<bool> {
     // Another server or a client may have removed entries since the scan.
     let values = store
         .engine
@@ -144,15 +203,16 @@ fn remove(store: &Store, entries: &[Bytes]) -> Result<()> {
     let request = Request::expire_entries(stored.collect());
 
     match run_alone(store, request) {
-        Some(JobOutcome::Replies(replies)) if replies == [Reply::OK] => Ok(()),
+        Some(JobOutcome::Replies(replies)) if replies == [Reply::OK] => Ok(true),
         Some(JobOutcome::Replies(replies)) if entries.len() == 1 => Err(storage::Error::Backend {
             engine: storage::EngineKind::Tikv,
             message: format!("{:?}", replies[0]),
         }),
         Some(JobOutcome::Blocked(outage @ storage::Error::RangeUnavailable { .. })) => Err(outage),
-        _ if entries.len() == 1 => Ok(()),
-        _ => entries
-            .chunks(entries.len().div_ceil(2))
-            .try_for_each(|half| remove(store, half)),
+        _ if entries.len() == 1 => Ok(false),
+        _ => {
+            let (first, second) = entries.split_at(entries.len() / 2);
+            Ok(remove(store, first)? & remove(store, second)?)
+        }
     }
 }

@@ -4,15 +4,18 @@
 //! ```text
 //!   backend: requests of a connection
 //!     --> scheduler: groups them by region and key
-//!     --> transaction: executes a group at one timestamp, and commits its effects
-//!           '--> reader: fetches keys, and remembers them for the locks
+//!     --> transaction: commits a group, and retries it after a conflict
+//!     --> execution: runs its requests at one timestamp, speculatively
+//!     --> reader: fetches or guesses keys, and remembers them for the locks
 //! ```
 //!
 //! `awaited` polls the keys of blocking commands, and `relay` the messages for subscribers.
 
 mod awaited;
 mod backend;
+mod execution;
 mod maintenance;
+mod monitoring;
 mod reader;
 mod relay;
 mod scanned;
@@ -25,14 +28,14 @@ use std::time::{Duration, Instant};
 use commands::clock::StoreTime;
 use commands::{LocalState, keyspace};
 use executor::{Budget, RunningScripts};
+use maintenance::Garbage;
+use monitoring::Metrics;
 use relay::Relay;
-use resp_server::prometheus::Counter;
 use resp_server::{Client, Clients, ServerInfo};
 use scheduler::Scheduler;
 use storage::{Engine, Limits};
 use storage_tikv::{Address, Options, TikvEngine, View, WaitLimits};
 
-use super::http::Stateless;
 use super::{Config, Data, ServerError};
 use backend::RemoteBackend;
 
@@ -63,20 +66,13 @@ pub(super) struct Store {
     running_scripts: RunningScripts,
     scheduler: Mutex<Scheduler>,
     relay: Relay,
-    /// Number of transactions that were started, including those that only read and those that
-    /// were repeated.
-    attempts: Counter,
-    /// Number of transactions that have ended.
-    transactions: Counter,
-    /// Number of fetches and scans that transactions have sent to the cluster.
-    reads: Counter,
-    unknown_outcomes: Counter,
-    expired_keys: Counter,
+    garbage: Garbage,
+    metrics: Arc<Metrics>,
 }
 
 impl Data for Store {
     type Backend = RemoteBackend;
-    type Pages = Stateless;
+    type Pages = Self;
 
     fn open(config: &Config, clients: &Arc<Clients>) -> Result<Arc<Self>, ServerError> {
         let address = config.store.as_ref().expect("the server has --store");
@@ -84,6 +80,9 @@ impl Data for Store {
         clients.settings().replicate();
 
         let engine = connect(address, config.store_timeout)?;
+        let metrics = Arc::new(Metrics::default());
+        let observer = Arc::clone(&metrics);
+        engine.observe_requests(move |peer, duration| observer.observe_request(peer, duration));
         keyspace::namespace::claim(&engine)?;
 
         let max_running = (config.clients.client_memory_bytes() / TRANSACTION_BYTES).clamp(8, 128);
@@ -99,11 +98,8 @@ impl Data for Store {
             local,
             running_scripts: RunningScripts::default(),
             scheduler: Mutex::new(Scheduler::new(max_running)),
-            attempts: Counter::default(),
-            transactions: Counter::default(),
-            reads: Counter::default(),
-            unknown_outcomes: Counter::default(),
-            expired_keys: Counter::default(),
+            garbage: Garbage::default(),
+            metrics,
         });
 
         if config.collects_garbage {
@@ -111,7 +107,7 @@ impl Data for Store {
             maintenance::start_gc(&store).map_err(ServerError::Start)?;
         } else {
             tracing::info!(
-                "old versions stay in the cluster unless one server runs with --store-gc, or another program collects them"
+                "old versions stay in the cluster unless a server runs with --store-gc, or another program collects them"
             );
         }
         maintenance::start_polling(&store).map_err(ServerError::Start)?;
@@ -121,12 +117,10 @@ impl Data for Store {
         Ok(store)
     }
 
-    fn start(self: &Arc<Self>, addr: &str) -> Arc<Stateless> {
+    fn start(self: &Arc<Self>, addr: &str) -> Arc<Self> {
         let store = self.engine.address();
         tracing::info!(version = env!("CARGO_PKG_VERSION"), %addr, %store, "listening");
-        Arc::new(Stateless {
-            clients: Arc::clone(&self.clients),
-        })
+        Arc::clone(self)
     }
 
     fn backend(self: &Arc<Self>, _: Arc<Client>) -> RemoteBackend {
@@ -139,9 +133,9 @@ impl Data for Store {
         &self.running_scripts
     }
 
-    /// Does nothing: transactions are blocking tasks, so the runtime has already waited for their
-    /// commits.
+    /// Transactions are blocking tasks, so the runtime has already waited for their primary keys.
     fn close(&self) -> Result<(), ServerError> {
+        self.engine.finish_commits();
         Ok(())
     }
 }
@@ -223,15 +217,19 @@ impl ServerInfo for Store {
         info.set("Server", "kvs_server_version", env!("CARGO_PKG_VERSION"));
         info.set("Server", "engine", self.engine.kind());
         info.set("Server", "store", self.engine.address());
-        info.set("Stats", "expired_keys", self.expired_keys.get());
+        info.set("Stats", "expired_keys", self.metrics.expired_keys.get());
         info.set("Stats", "evicted_keys", 0);
-        info.set("Stats", "store_transactions", self.transactions.get());
-        info.set("Stats", "store_attempts", self.attempts.get());
-        info.set("Stats", "store_reads", self.reads.get());
+        info.set(
+            "Stats",
+            "store_transactions",
+            self.metrics.transactions.get(),
+        );
+        info.set("Stats", "store_attempts", self.metrics.attempts.get());
+        info.set("Stats", "store_reads", self.metrics.reads.get());
         info.set(
             "Stats",
             "store_unknown_outcomes",
-            self.unknown_outcomes.get(),
+            self.metrics.unknown_outcomes.get(),
         );
         info.into_text()
     }

@@ -3,58 +3,88 @@
 //!
 //! - It fetches the keys that were announced together with the first one that is needed.
 //! - It fetches no key and no range twice.
-//! - It can *guess* that a key does not exist, and check many guesses with one request. Scripts
-//!   build the names of keys as they run, so nothing can announce them. Most of them do not exist.
+//! - It can *guess* that a key or a member does not exist, and check many guesses with one request.
+//!   Scripts build these names as they run, so nothing can announce them. Most do not exist.
+//! - It reads the ends of a sorted set without passing their [tombstones](commands::remote).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::iter::{from_fn, once};
+use std::ops::Range;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use commands::remote::{self, ExactScan, Segment};
 use commands::{Database, keyspace};
-use resp_server::prometheus::Counter;
 use storage::{Direction, Entries, Error, KeyRange, Keys, Reader, Result, Usage};
 use storage_tikv::{CachedView, MAX_BATCH_KEYS, MAX_KEY_BYTES, View};
 
-use super::scanned::ScannedKeys;
+use super::Store;
+use super::scanned::{ScannedKeys, half_open};
 
 /// Number of keys that a scan reads ahead.
 const SCAN_KEYS: usize = 64;
+/// Maximum memory of the unverified guesses, in bytes. Further keys are fetched at once.
+const MAX_GUESSED_BYTES: usize = 2 << 20;
+/// Memory of a guess, apart from its key.
+const GUESS_BYTES: usize = 96;
+
+/// The keys of a scan, in the groups in which they are fetched.
+type Pages<'a> = Box<dyn Iterator<Item = Vec<Result<Bytes>>> + Send + 'a>;
+
+/// The keys that may be reported as absent without a fetch.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Guessing {
+    #[default]
+    Nothing,
+    /// The members of hashes, sets and sorted sets.
+    Members,
+    /// Also the metadata of keys.
+    MembersAndKeys,
+}
 
 pub(super) struct TransactionReader<'a> {
+    store: &'a Store,
     view: &'a View,
     values: CachedView<'a>,
-    /// Time limit for counting the keys of a column.
-    timeout: Duration,
-    /// Counts the fetches and the scans that reach the cluster.
-    reads: &'a Counter,
     state: Mutex<State>,
 }
 
 #[derive(Default)]
 struct State {
     scanned: ScannedKeys,
+    /// The score indexes of the large sorted sets that were read, by their first keys.
+    indexes: BTreeMap<Bytes, ScoreIndex>,
     round_trip: Duration,
-    /// The metadata keys that were reported as absent without a fetch; `None` if guessing is off.
-    guesses: Option<BTreeSet<Bytes>>,
+    guessing: Guessing,
+    /// The number of the running request.
+    request: usize,
+    /// The keys that were reported as absent without a fetch, each with the first request that has
+    /// relied on this.
+    guesses: BTreeMap<Bytes, usize>,
+    guessed_bytes: usize,
     /// The metadata records that were read. Each change of a key writes its metadata, so locks on
     /// the metadata also protect the other records.
     metadata_keys: BTreeSet<Bytes>,
 }
 
+struct ScoreIndex {
+    /// The first engine key after the index.
+    end: Bytes,
+    metadata_key: Bytes,
+}
+
 impl<'a> TransactionReader<'a> {
     /// Creates a reader that fetches the `declared` keys in advance.
     pub(super) fn new(
+        store: &'a Store,
         view: &'a View,
         declared: impl Iterator<Item = Bytes> + Send + 'a,
-        timeout: Duration,
-        reads: &'a Counter,
     ) -> Self {
         Self {
+            store,
             view,
             values: CachedView::new(view, declared),
-            timeout,
-            reads,
             state: Mutex::default(),
         }
     }
@@ -65,11 +95,23 @@ impl<'a> TransactionReader<'a> {
 
     /// Returns the value of `key`, without counting the key as read.
     pub(super) fn fetch(&self, key: &Bytes) -> Result<Option<Bytes>> {
+        let value = self.fetch_value(key)?;
+        if let Some(record) = &value {
+            self.learn_layout(key, record);
+        }
+        Ok(value)
+    }
+
+    fn fetch_value(&self, key: &Bytes) -> Result<Option<Bytes>> {
         if self.values.is_cached(key) {
             return self.values.get(key);
         }
 
-        self.reads.inc();
+        if let Some(next) = remote::next_read(key) {
+            self.values.expect(next);
+        }
+
+        self.store.metrics.reads.inc();
         let began = Instant::now();
         let value = self.values.get(key);
         self.state().round_trip = began.elapsed();
@@ -81,35 +123,145 @@ impl<'a> TransactionReader<'a> {
         self.state().round_trip
     }
 
-    /// Returns true if the metadata `key` may be reported as absent, and notes this guess.
-    fn guess(&self, key: &Bytes) -> bool {
-        match &mut self.state().guesses {
-            Some(guesses) if guesses.contains(key) => true,
-            Some(guesses) if guesses.len() < CachedView::BATCH_KEYS => {
-                !self.values.is_cached(key) && guesses.insert(key.clone())
-            }
-            _ => false,
-        }
+    /// Sets what may be guessed from now on, and the number of the request that relies on it.
+    pub(super) fn guess_for(&self, request: usize, guessing: Guessing) {
+        let state = &mut self.state();
+        state.request = request;
+        state.guessing = guessing;
     }
 
-    /// Calls `work`, and meanwhile reports the keys whose metadata is not fetched yet as absent.
-    /// Then fetches these. Returns the result of `work`, and whether all guesses were right, unless
-    /// this fetch fails.
-    pub(super) fn guessing<T>(&self, work: impl FnOnce() -> T) -> (T, Result<bool>) {
-        self.state().guesses = Some(BTreeSet::new());
-        let result = work();
+    /// Returns true if `key` may be reported as absent, and notes this guess.
+    fn guess(&self, key: &Bytes, is_metadata: bool) -> bool {
+        let state = &mut *self.state();
+        let is_allowed = match state.guessing {
+            Guessing::Nothing => false,
+            Guessing::MembersAndKeys if is_metadata => true,
+            _ => remote::is_member(key),
+        };
+        if !is_allowed {
+            return false;
+        }
 
-        let guesses = self.state().guesses.take().unwrap_or_default();
-        self.prefetch(&Vec::from_iter(guesses.iter().map(AsRef::as_ref)));
-        let were_right = guesses
-            .iter()
-            .try_fold(true, |so_far, key| Ok(self.fetch(key)?.is_none() && so_far));
-        (result, were_right)
+        // A key must not appear in the middle of a request, although another fetch has brought it.
+        if state.guesses.contains_key(key) {
+            return true;
+        }
+
+        let is_guessed = state.guessed_bytes < MAX_GUESSED_BYTES && !self.values.is_cached(key);
+        if is_guessed {
+            state.guesses.insert(key.clone(), state.request);
+            state.guessed_bytes += GUESS_BYTES + key.len();
+        }
+        is_guessed
+    }
+
+    /// Stops guessing. Returns the guessed keys, each with the first request that has relied on it,
+    /// and announces their reads.
+    pub(super) fn take_guesses(&self) -> BTreeMap<Bytes, usize> {
+        self.state().guessing = Guessing::Nothing;
+        self.state().guessed_bytes = 0;
+        let guesses = std::mem::take(&mut self.state().guesses);
+        self.prefetch(&Vec::from_iter(guesses.keys().map(AsRef::as_ref)));
+        guesses
     }
 
     /// Returns the metadata keys that were read since the last call.
     pub(super) fn take_metadata_keys(&self) -> BTreeSet<Bytes> {
         std::mem::take(&mut self.state().metadata_keys)
+    }
+
+    /// Prepares the reads of a large collection, if `record` is the metadata of one.
+    fn learn_layout(&self, metadata_key: &Bytes, record: &Bytes) {
+        let Some(keys) = remote::entry_records(metadata_key, record) else {
+            return;
+        };
+        keys.into_iter().for_each(|key| self.values.expect(key));
+
+        if let Some(Range { start, end }) = remote::score_index(metadata_key, record) {
+            let metadata_key = metadata_key.clone();
+            let index = ScoreIndex { end, metadata_key };
+            self.state().indexes.insert(start, index);
+        }
+    }
+
+    /// Returns the keys of `range`, and fetches those that are not known yet.
+    fn pages(&self, range: &KeyRange, direction: Direction) -> Pages<'_> {
+        let (known, rest) = self.state().scanned.start_of(range, direction);
+        let known = Vec::from_iter(known.into_iter().map(Ok));
+        Box::new(once(known).chain(self.fetch_keys(rest, direction)))
+    }
+
+    /// Returns `range` and the metadata key of a sorted set, if it lies within that set's index.
+    fn within_index(&self, range: &KeyRange) -> Option<(Range<Bytes>, Bytes)> {
+        let keys = half_open(range)?;
+        let state = self.state();
+        let (_, index) = state
+            .indexes
+            .range::<Bytes, _>(..=&keys.start)
+            .next_back()?;
+        (keys.end <= index.end).then(|| (keys, index.metadata_key.clone()))
+    }
+
+    /// Works like [`Self::pages`] for keys of a score index, one segment after the other.
+    fn index_pages(
+        &self,
+        mut rest: Range<Bytes>,
+        metadata_key: Bytes,
+        direction: Direction,
+    ) -> Pages<'_> {
+        let next_segment = move |rest: &mut Range<Bytes>| {
+            let local = &self.store.local;
+            let segment = remote::index_segment(self, local, &metadata_key, rest, direction)?;
+
+            let start = (&rest.start).max(&segment.keys.start).clone();
+            let end = (&rest.end).min(&segment.keys.end).clone();
+            match direction {
+                Direction::Forward => rest.start = end.clone(),
+                Direction::Reverse => rest.end = start.clone(),
+            }
+            self.segment_pages(segment, &KeyRange::half_open(start, end), direction)
+        };
+
+        let segments = from_fn(move || {
+            if rest.is_empty() {
+                return None;
+            }
+            Some(next_segment(&mut rest).unwrap_or_else(|error| {
+                rest = Range::default();
+                Box::new(once(vec![Err(error)]))
+            }))
+        });
+        Box::new(segments.flatten())
+    }
+
+    /// Works like [`Self::pages`] for a `part` of a segment.
+    fn segment_pages(
+        &self,
+        segment: Segment,
+        part: &KeyRange,
+        direction: Direction,
+    ) -> Result<Pages<'_>> {
+        let is_known = || self.state().scanned.knows(part);
+        let Some(ExactScan {
+            direction: scanned,
+            limit,
+        }) = segment.exact_scan.filter(|_| !is_known())
+        else {
+            return Ok(self.pages(part, direction));
+        };
+
+        self.store.metrics.reads.inc();
+        let bucket = KeyRange::half_open(segment.keys.start, segment.keys.end);
+        let mut keys = self.view.first_keys(&bucket, scanned, limit)?;
+        self.state()
+            .scanned
+            .add(&bucket, scanned, &keys, usize::MAX);
+
+        keys.retain(|key| part.contains(key));
+        if scanned != direction {
+            keys.reverse();
+        }
+        Ok(Box::new(once(keys.into_iter().map(Ok).collect())))
     }
 
     /// Fetches the keys of `range`, in pages.
@@ -121,10 +273,10 @@ impl<'a> TransactionReader<'a> {
         let mut keys = self.view.scan_keys(&range, direction);
         let mut unread = Some(range).filter(|range| !range.is_empty());
 
-        std::iter::from_fn(move || {
+        from_fn(move || {
             let page = Vec::from_iter(keys.by_ref().take(SCAN_KEYS));
             if let Some(range) = unread.take() {
-                self.reads.inc();
+                self.store.metrics.reads.inc();
                 if let Ok(first) = Result::<Vec<_>>::from_iter(page.iter().cloned()) {
                     self.state()
                         .scanned
@@ -144,17 +296,17 @@ impl Reader for TransactionReader<'_> {
         }
 
         let key = Bytes::copy_from_slice(key);
-        if Database::of_value_key(&key).is_none() {
-            return self.fetch(&key);
+        let is_metadata = Database::of_value_key(&key).is_some();
+        let is_guessed = self.guess(&key, is_metadata);
+        let value = if is_guessed { None } else { self.fetch(&key)? };
+        if !is_metadata {
+            return Ok(value);
         }
 
-        let is_guessed = self.guess(&key);
-        let value = if is_guessed { None } else { self.fetch(&key)? };
-
-        let read = &mut self.state().metadata_keys;
         // With more metadata records, a transaction cannot write anyway.
-        if read.len() <= MAX_BATCH_KEYS {
-            read.insert(key);
+        let state = &mut self.state();
+        if state.metadata_keys.len() <= MAX_BATCH_KEYS {
+            state.metadata_keys.insert(key);
         }
         Ok(value)
     }
@@ -168,15 +320,15 @@ impl Reader for TransactionReader<'_> {
     }
 
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
-        self.reads.inc();
+        self.store.metrics.reads.inc();
         self.view.scan(range, direction)
     }
 
     /// Reads a few keys ahead, and expects that the command reads their metadata.
     fn scan_keys(&self, range: &KeyRange, direction: Direction) -> Keys<'_> {
-        let (known, rest) = self.state().scanned.start_of(range, direction);
-        let known = Vec::from_iter(known.into_iter().map(Ok));
-        let pages = std::iter::once(known).chain(self.fetch_keys(rest, direction));
+        if let Some((keys, metadata_key)) = self.within_index(range) {
+            return Box::new(self.index_pages(keys, metadata_key, direction).flatten());
+        }
 
         let announce = |page: &Vec<Result<Bytes>>| {
             let keys = page.iter().flatten().filter_map(keyspace::metadata_key_of);
@@ -185,12 +337,12 @@ impl Reader for TransactionReader<'_> {
                 self.prefetch(&Vec::from_iter(keys.iter().map(AsRef::as_ref)));
             }
         };
-        Box::new(pages.inspect(announce).flatten())
+        Box::new(self.pages(range, direction).inspect(announce).flatten())
     }
 
     /// Counts the keys, but not the size of their values.
     fn usage(&self, column: u8) -> Result<Usage> {
-        let deadline = Instant::now() + self.timeout;
+        let deadline = Instant::now() + self.store.timeout;
         let pairs = self.view.walk(
             &KeyRange::prefix(&[column]),
             Direction::Forward,

@@ -57,6 +57,15 @@ impl ScannedKeys {
         (keys, KeyRange::half_open(rest.start, rest.end))
     }
 
+    /// Returns true if one earlier scan has found all keys of `range`.
+    pub(super) fn knows(&self, range: &KeyRange) -> bool {
+        half_open(range).is_some_and(|range| {
+            let covers =
+                |known: &Range<Bytes>| known.start <= range.start && range.end <= known.end;
+            self.ranges.iter().any(covers)
+        })
+    }
+
     /// Remembers that a scan of `range` in `direction` begins with `keys`. If they are fewer than
     /// `asked_for`, the range has no others.
     pub(super) fn add(
@@ -86,7 +95,7 @@ impl ScannedKeys {
 
 /// Returns `range` with its start included and its end excluded; `None` if it is empty or
 /// unbounded.
-fn half_open(range: &KeyRange) -> Option<Range<Bytes>> {
+pub(super) fn half_open(range: &KeyRange) -> Option<Range<Bytes>> {
     let start = match &range.start {
         Bound::Included(key) => key.clone(),
         Bound::Excluded(key) => successor(key).into(),

@@ -3,6 +3,7 @@
 //! the differences and the faults.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use percolator::{
@@ -151,6 +152,12 @@ impl Faults {
 
     /// Replaces the result of an executed request.
     pub(super) fn after<T>(&self, result: Result<T, Failure>) -> Result<T, Failure> {
+        static REPLIES: AtomicU64 = AtomicU64::new(1);
+        let period = self.get("lose_replies").and_then(|it| it.parse().ok());
+        if period.is_some_and(|period| REPLIES.fetch_add(1, Relaxed).is_multiple_of(period)) {
+            return Err(region_error("undetermined_result"));
+        }
+
         self.get("execute_and_refuse")
             .map(region_error)
             .map_or(result, Err)

@@ -49,6 +49,7 @@ pub mod keyspace;
 mod number;
 mod parse;
 pub mod rdb;
+pub mod remote;
 mod table;
 mod types;
 pub mod waiting;

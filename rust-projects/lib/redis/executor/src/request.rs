@@ -9,7 +9,7 @@ use commands::{Command, CommandId, CommandKind, Database, keyspace};
 use resp::Reply;
 
 use crate::blocking::Stage;
-use crate::{Version, Watch};
+use crate::{Version, Watch, scripting};
 
 /// One command, script or transaction of a client, or one step of expiry or eviction. It contains
 /// everything that another server needs to execute it: see [`Request::encode`].
@@ -42,7 +42,8 @@ pub enum Body {
     ExpireEntries(Vec<Bytes>),
     /// The removal of some keys, because the data exceeds the memory limit.
     Evict,
-    /// See [`Request::reclaim`].
+    /// Like [`Request::expire`], but only for the records of deleted collections. Nothing creates
+    /// it, but it is part of the frozen log format.
     Reclaim,
 }
 
@@ -208,12 +209,6 @@ impl Request {
         Self::new(Database::default(), Body::ExpireEntries(entries))
     }
 
-    /// Like [`Request::expire`], but only for the records of deleted collections. The reply is true
-    /// if more may be left.
-    pub fn reclaim() -> Self {
-        Self::new(Database::default(), Body::Reclaim)
-    }
-
     /// Returns what the request needs from its backend.
     pub fn access(&self) -> Access {
         self.access
@@ -292,6 +287,13 @@ impl Request {
         let watched = watches.iter().map(|watch| watch.key.clone());
         let listed = listed.iter().filter_map(keyspace::metadata_key_of);
         listed.chain(watched).chain(command_keys)
+    }
+
+    /// Returns the engine keys under which the request will look for the texts of its scripts.
+    pub fn script_keys(&self) -> impl Iterator<Item = Bytes> + Send {
+        let calls = self.calls().iter();
+        let by_hash = calls.filter(|call| call.id.name().starts_with("EVALSHA"));
+        by_hash.flat_map(|call| scripting::keys_of_script(&call.args[1]))
     }
 
     /// Returns the keys whose values the client may cache: those of reads, and those that scripts

@@ -454,6 +454,11 @@ impl Settings {
             Setting::MaxDataSize if value != 0 && !self.can_evict.load(Relaxed) => {
                 Err("a limit on the data needs the engine `kvs`".to_owned())
             }
+            // Redis users expect this to limit the data. Local engines at least bound their caches.
+            Setting::MaxMemory if self.is_replicated() && !self.can_evict.load(Relaxed) => Err(
+                "with --store, nothing limits the data; --max-memory limits the server's own memory"
+                    .to_owned(),
+            ),
             Setting::MaxClients
                 if self.possible_connections(value as usize).ok() != Some(value as usize) =>
             {

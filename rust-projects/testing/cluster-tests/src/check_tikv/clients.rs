@@ -15,6 +15,10 @@ use crate::history::{self, ACCOUNTS, COUNTERS, Data, Event, Failure, Operation, 
 /// Size of the sorted set `ranking`, which is stored as many records.
 const MEMBERS: i64 = 500;
 
+/// A transfer whose keys are not declared, so that the server first guesses that they are absent.
+const TRANSFER_SCRIPT: &str =
+    "redis.call('DECR',ARGV[1]);redis.call('INCR',ARGV[2]);redis.call('RPUSH',ARGV[3],ARGV[4])";
+
 type Connection = Client<TcpStream>;
 
 pub(crate) struct Workload {
@@ -180,6 +184,10 @@ fn execute(
 ) -> Result<i64, Failure> {
     let receipt = format!("RPUSH receipts{client} {id}");
     match operation {
+        Operation::Transfer { from, to } if from % 2 == 0 => {
+            let arguments = format!("account{from} account{to} receipts{client} {id}");
+            call(connection, &format!("EVAL {TRANSFER_SCRIPT} 0 {arguments}")).map(|_| 0)
+        }
         Operation::Transfer { from, to } => {
             let requests = [
                 format!("DECR account{from}"),

@@ -22,10 +22,10 @@ fn check(cluster: &TikvCluster, regions: usize) -> Output {
 }
 
 #[test]
-fn check_passes_on_several_regions() {
+fn check_passes_on_several_regions_with_lost_replies() {
     let keys = ["raccount5", "rcounter1", "rmiddle", "%d0"];
     let splits = keys.map(|key| format!("--split-at=keyproof/shop/own%00{key}"));
-    let output = check(&TikvCluster::imitation(1, splits.into()), 0);
+    let output = check(&TikvCluster::losing_replies(splits.into()), 0);
     assert!(output.status.success(), "{}", stderr(&output));
     assert!(stdout(&output).contains("servers killed: 1"));
 }

@@ -4,8 +4,10 @@
 mod any_tikv;
 mod differential;
 mod imitation;
+mod monitoring;
 mod progress;
 mod scenarios;
+mod tombstones;
 
 use std::net::TcpStream;
 use std::process::{Command, Stdio};
@@ -187,6 +189,26 @@ fn script_fetches_its_undeclared_keys_together() {
 
     // The server's own tasks read too.
     let reads = info_number(port, "store_reads");
+    assert!(reads < 100, "{reads} reads");
+}
+
+/// Each script follows a chain of two keys, as a worker does that fetches its next job.
+#[test]
+fn scripts_of_a_batch_fetch_their_undeclared_keys_together() {
+    let cluster = cluster(1);
+    let (_server, port) = server(&cluster);
+    let client = &mut connect(port);
+    let chains = String::from_iter((0..200).map(|n| format!(" next{n} job{n} job{n} {n}")));
+    pipeline(client, &[&format!("MSET{chains}")]);
+    let reads_before = info_number(port, "store_reads");
+
+    let follow = "EVAL return(redis.call('INCR',redis.call('GET',ARGV[1]))) 0";
+    let scripts = Vec::from_iter((0..200).map(|n| format!("{follow} next{n}")));
+    let last = pipeline(client, &Vec::from_iter(scripts.iter().map(String::as_str)));
+    assert_eq!(last, Some(Reply::Integer(200)));
+
+    // The server's own tasks read too.
+    let reads = info_number(port, "store_reads") - reads_before;
     assert!(reads < 100, "{reads} reads");
 }
 

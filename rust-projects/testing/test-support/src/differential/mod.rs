@@ -33,18 +33,25 @@ pub fn seeds(full_rounds: u64) -> Range<u64> {
 /// # Panics
 /// Panics with the seed, the commands and both replies if any replies differ.
 pub fn play_round(port: u16, seed: u64, commands: usize) {
+    play_round_on(|| port, seed, commands);
+}
+
+/// Works like [`play_round`] for servers that share their data. From time to time, it reconnects to
+/// the port that `next_port` returns.
+pub fn play_round_on(mut next_port: impl FnMut() -> u16, seed: u64, commands: usize) {
     let (_redis, _dir, redis_port) = start_redis();
     let mut round = Round {
         random: Rng::with_seed(seed),
-        ours: connect(port),
+        ours: connect(next_port()),
         redis: connect(redis_port),
+        redis_port,
         protocol: "2",
         compared: 0,
         differences: Vec::new(),
     };
 
     let templates = Templates::read();
-    let played = round.play(&templates, commands);
+    let played = round.play(&templates, commands, next_port);
     // `None` only says that the round ended early. The differences have the reason.
     let _ = played.and_then(|()| round.compare_keys(&templates));
 
@@ -75,15 +82,23 @@ struct Round {
     random: Rng,
     ours: Client<TcpStream>,
     redis: Client<TcpStream>,
+    redis_port: u16,
     protocol: &'static str,
     compared: usize,
     differences: Vec<String>,
 }
 
 impl Round {
-    fn play(&mut self, templates: &Templates, commands: usize) -> Option<()> {
+    fn play(
+        &mut self,
+        templates: &Templates,
+        commands: usize,
+        mut next_port: impl FnMut() -> u16,
+    ) -> Option<()> {
         while self.compared < commands {
-            if self.random.u8(..20) == 0 {
+            if self.random.u8(..10) == 0 {
+                self.ours = connect(next_port());
+                self.redis = connect(self.redis_port);
                 self.protocol = if self.random.bool() { "2" } else { "3" };
                 self.send_to_both(&["HELLO", self.protocol]);
             }

@@ -68,10 +68,14 @@ fn all_databases() -> std::ops::Range<u8> {
     Column::Garbage as u8..Column::Garbage as u8 + Database::COUNT
 }
 
-fn scan(reader: &dyn Reader) -> storage::Entries<'_> {
+/// Returns the engine keys of all garbage records.
+pub fn garbage_range() -> KeyRange {
     let columns = all_databases();
-    let range = KeyRange::half_open(vec![columns.start], vec![columns.end]);
-    reader.scan(&range, Direction::Forward)
+    KeyRange::half_open(vec![columns.start], vec![columns.end])
+}
+
+fn scan(reader: &dyn Reader) -> storage::Entries<'_> {
+    reader.scan(&garbage_range(), Direction::Forward)
 }
 
 /// Deletes some records of deleted collections. Returns true if there may be more. Write the batch
@@ -80,9 +84,33 @@ fn scan(reader: &dyn Reader) -> storage::Entries<'_> {
 /// # Errors
 /// Reading failed.
 pub fn reclaim(reader: &dyn Reader, batch: &mut Batch) -> Result<bool> {
+    Ok(reclaim_from(scan(reader), reader, batch)?)
+}
+
+/// Works like [`reclaim`] for those of the [garbage records](is_garbage) `keys` that still exist.
+/// It does not scan their column.
+///
+/// # Errors
+/// Reading failed.
+pub fn reclaim_listed(
+    keys: &[Bytes],
+    reader: &dyn Reader,
+    batch: &mut Batch,
+) -> storage::Result<bool> {
+    let values = reader.multi_get(&Vec::from_iter(keys.iter().map(AsRef::as_ref)))?;
+    let records = keys.iter().cloned().zip(values);
+    let existing = records.filter_map(|(key, value)| Some(Ok((key, value?))));
+    reclaim_from(existing, reader, batch)
+}
+
+fn reclaim_from(
+    records: impl Iterator<Item = storage::Result<(Bytes, Bytes)>>,
+    reader: &dyn Reader,
+    batch: &mut Batch,
+) -> storage::Result<bool> {
     let mut deleted = 0;
     let mut bytes = 0;
-    for garbage in scan(reader) {
+    for garbage in records {
         let (garbage_key, value) = garbage?;
         if let Some((mut large, first)) = decode(&garbage_key, value) {
             let mut rest = large.range();

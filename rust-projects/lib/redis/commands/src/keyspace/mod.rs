@@ -57,7 +57,7 @@ pub(crate) use descriptor::{
     split_bytes, split_number, take_number,
 };
 pub use footprint::Footprint;
-pub use garbage::{is_garbage, reclaim};
+pub use garbage::{garbage_range, is_garbage, reclaim, reclaim_listed};
 pub(crate) use header::{Header, Id, OuterPages, PageId, PagePlace};
 pub(crate) use metadata::{Content, Metadata};
 pub use metadata::{PREFETCH_KEYS, Value, describes_table, encode, expiry_in, prefetch, stand_in};

@@ -580,7 +580,7 @@ impl<'a> Collection<'a> {
     }
 
     /// Moves the records to a new place. The old ones are then removed in the background.
-    fn abandon_stored_records(&mut self) -> Result<()> {
+    pub(crate) fn abandon_stored_records(&mut self) -> Result<()> {
         let kept = self.scan(&KeyRange::all(), Direction::Forward);
         let kept = kept.map(|record| record.map(|(key, value)| (key, Some(value))));
         let kept = kept.collect::<Result<_>>()?;

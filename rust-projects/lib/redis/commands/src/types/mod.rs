@@ -32,8 +32,8 @@ pub(crate) mod invariants;
 mod list;
 mod long_members;
 mod page;
-mod pages;
-mod ranks;
+pub(crate) mod pages;
+pub(crate) mod ranks;
 mod sketch;
 mod sorted_set;
 mod stream;
@@ -46,7 +46,7 @@ pub(crate) use list::{End, List};
 pub(crate) use sketch::{PagedSketch, Sketch};
 pub(crate) use sorted_set::{Cut, Entry, Side, SortedSet, decode_score};
 pub(crate) use stream::{Stream, Threshold};
-pub(crate) use table::{Operation, Table};
+pub(crate) use table::{Operation, TAG as MEMBER_TAG, Table};
 
 pub(crate) use crate::keyspace::Id;
 

@@ -27,9 +27,9 @@ use super::{Collection, End, Stored};
 use crate::Result;
 use crate::keyspace::{Id, Kind, OuterPages, PageId, PagePlace, put_number, take_number};
 
-const HEAD: &[u8] = b"e0";
+pub(crate) const HEAD: &[u8] = b"e0";
 const INNER: &[u8] = b"e1";
-const TAIL: &[u8] = b"e2";
+pub(crate) const TAIL: &[u8] = b"e2";
 const BUCKET: &[u8] = b"c";
 
 /// Maximum size of the head and of the tail, in bytes.

@@ -24,12 +24,13 @@ use storage::{Direction, KeyRange};
 
 use super::{Collection, Stored};
 use crate::keyspace::{put_bytes, put_number, split_bytes, split_number};
+use crate::remote::{ExactScan, Segment};
 use crate::{Error, Result};
 
 /// The first byte of all keys in the score index, and so the bound of the first bucket.
-pub(super) const INDEX: &[u8] = b"s";
+pub(crate) const INDEX: &[u8] = b"s";
 /// The smallest key after the score index.
-pub(super) const INDEX_END: &[u8] = b"t";
+pub(crate) const INDEX_END: &[u8] = b"t";
 
 /// The first byte of the keys of all nodes. The second one tells their two records apart.
 const TAG: u8 = b'r';
@@ -107,6 +108,78 @@ pub(super) fn key_at(set: &Collection<'_>, rank: u64) -> Result<Bytes> {
     };
     let key = set.nth_key(&keys, direction, skipped as usize)?;
     key.ok_or_else(|| set.damaged())
+}
+
+/// Returns the part of the index in which a scan from `position` begins: the first bucket, the last
+/// bucket, or some of the buckets between them. A reverse scan begins just below `position`.
+///
+/// The first bucket has no lower bound, so its range includes every member that was ever removed
+/// from the set's low end. Its size tells a reverse scan where to stop. The last bucket is the
+/// mirror image. A single bucket counts as the first one, because most scores rise with time.
+pub(crate) fn segment(
+    set: &Collection<'_>,
+    position: &[u8],
+    direction: Direction,
+) -> Result<Segment> {
+    let mut keys = Bytes::from(INDEX)..Bytes::from(INDEX_END);
+    let mut size = set.len;
+    let mut is_first = true;
+    let mut is_last = true;
+
+    let mut next = root(set)?;
+    while let Some(stored) = next {
+        let node = stored.decode().ok_or_else(|| set.damaged())?;
+        let last = node.children.len() - 1;
+        let index = match direction {
+            Direction::Forward => node.child_for(position),
+            Direction::Reverse => {
+                node.children[1..].partition_point(|child| *child.bound < *position)
+            }
+        };
+
+        // The inner children form one segment, so the search ends with them.
+        let inner = usize::from(is_first)..node.children.len() - usize::from(is_last);
+        is_first &= index == 0;
+        is_last &= index == last;
+        let is_inner = inner.contains(&index);
+        let children = if is_inner { inner } else { index..index + 1 };
+
+        if children.start > 0 {
+            keys.start = Bytes::copy_from_slice(&node.children[children.start].bound);
+        }
+        if let Some(following) = node.children.get(children.end) {
+            keys.end = Bytes::copy_from_slice(&following.bound);
+        }
+        if is_inner {
+            let exact_scan = None;
+            return Ok(Segment { keys, exact_scan });
+        }
+
+        size = node.children[index].size;
+        next = node.read_child(set, index)?;
+    }
+
+    // A larger set has lost its tree.
+    let exact_scan = (size <= CAPACITY).then_some(ExactScan {
+        direction: if is_first {
+            Direction::Reverse
+        } else {
+            Direction::Forward
+        },
+        limit: size as u32,
+    });
+    Ok(Segment { keys, exact_scan })
+}
+
+/// Returns the keys of the root's records.
+pub(crate) fn root_keys() -> [Bytes; 2] {
+    [CHILDREN, SIZES].map(|record| record_key(record, ROOT))
+}
+
+/// Returns the key of a node's second record, if `key` is that of its first.
+pub(crate) fn sizes_key_of(key: &[u8]) -> Option<Vec<u8>> {
+    let id = key.strip_prefix(&[TAG, CHILDREN])?;
+    Some([&[TAG, SIZES], id].concat())
 }
 
 /// Builds the tree again if it is wrong. Returns true in this case.

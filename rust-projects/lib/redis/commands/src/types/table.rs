@@ -18,7 +18,8 @@ use crate::keyspace::{
 };
 use crate::{Error, Result};
 
-const TAG: u8 = b'm';
+/// The first byte of the key of each field's record.
+pub(crate) const TAG: u8 = b'm';
 pub(super) const DIGEST_BYTES: usize = 16;
 /// A cursor is the first 53 bits of a digest, because JavaScript has no longer integers.
 const CURSOR_SHIFT: u32 = 64 - 53;

@@ -41,6 +41,13 @@ fn key(source: Source, sha: &[u8]) -> Vec<u8> {
     .concat()
 }
 
+/// Returns the keys that [`get`] may read.
+pub(crate) fn keys_of_script(sha: &[u8]) -> impl Iterator<Item = Bytes> {
+    let sources = [Source::Load, Source::Eval].into_iter();
+    let sources = sources.filter(move |_| sha.len() == HASH_DIGITS);
+    sources.map(move |source| key(source, sha).into())
+}
+
 /// Returns the text of the script with the hash `sha`.
 pub(super) fn get(reader: &dyn Reader, sha: &[u8]) -> Result<Option<Bytes>> {
     if sha.len() != HASH_DIGITS {

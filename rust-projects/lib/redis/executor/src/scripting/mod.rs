@@ -59,7 +59,7 @@ use limits::Limit;
 use sandbox::{Entry, Sandbox};
 use script::{Flags, Script};
 
-pub(crate) use cache::caching_calls;
+pub(crate) use cache::{caching_calls, keys_of_script};
 pub use functions::stored_libraries;
 pub use limits::{NOT_BUSY, RunningScripts};
 

@@ -85,8 +85,8 @@ macro_rules! send {
     }};
 }
 
-fn stored_key(name: &str) -> bytes::Bytes {
-    format!("keyproof/shop\0{name}").into()
+fn stored_key(name: impl AsRef<[u8]>) -> bytes::Bytes {
+    [b"keyproof/shop\0", name.as_ref()].concat().into()
 }
 
 fn mutation(op: Op, key: bytes::Bytes) -> kv::Mutation {
@@ -99,7 +99,12 @@ fn mutation(op: Op, key: bytes::Bytes) -> kv::Mutation {
 }
 
 /// Locks `names`, of which the first is the primary key.
-async fn prewrite(cluster: &TikvCluster, names: &[&str], start_version: u64, lock_ttl: u64) {
+async fn prewrite(
+    cluster: &TikvCluster,
+    names: &[impl AsRef<[u8]>],
+    start_version: u64,
+    lock_ttl: u64,
+) {
     let mutations = names
         .iter()
         .map(|name| mutation(Op::Put, stored_key(name)))
@@ -109,12 +114,17 @@ async fn prewrite(cluster: &TikvCluster, names: &[&str], start_version: u64, loc
         kv_prewrite,
         PrewriteRequest {
             mutations,
-            primary_lock: stored_key(names[0]),
+            primary_lock: stored_key(&names[0]),
             start_version,
             lock_ttl
         }
     );
     assert_eq!(reply.errors, []);
+}
+
+/// Locks `names` until the end of the test.
+pub(super) async fn lock_for_good(cluster: &TikvCluster, engine: &TikvEngine, names: &[&[u8]]) {
+    prewrite(cluster, names, now(engine), LONG_TTL_MS).await;
 }
 
 async fn locks(cluster: &TikvCluster) -> Vec<kv::LockInfo> {
@@ -491,7 +501,8 @@ async fn commit_of_long_keys_leaves_no_locks() {
     let (cluster, engine) = start_with_regions(&[]);
     let keys = Vec::from_iter((0..1300).map(|number| format!("{number:04096}")));
     engine.write(&batch_of(&keys)).unwrap();
-    assert_eq!(locks(&cluster).await.len(), 0);
+    let are_gone = async || locks(&cluster).await.is_empty().then_some(());
+    crate::support::until("the locks are gone", are_gone).await;
 }
 
 /// The gRPC call succeeds, and only the header of the reply contains the error.

@@ -280,11 +280,11 @@ fn play_all(cluster: &TikvCluster, backend: &Backend) {
     }
 
     assert!(wrong.is_empty(), "{wrong}");
-    transfer_above_the_budget_changes_nothing(Player::new(cluster, backend).port());
+    transfer_above_the_budget_changes_nothing(Player::new(cluster, backend));
 }
 
-fn transfer_above_the_budget_changes_nothing(port: u16) {
-    let mut client = connect(port);
+fn transfer_above_the_budget_changes_nothing(mut player: Player<'_>) {
+    let mut client = connect(player.port());
     for (setting, limit, option, work) in [
         (
             "maxmemory",
@@ -299,6 +299,11 @@ fn transfer_above_the_budget_changes_nothing(port: u16) {
             "EVAL while(true)do\nend 0",
         ),
     ] {
+        // With `--store`, only the option sets the memory budget.
+        if setting == "maxmemory" && matches!(player.backend, Backend::Tikv(_)) {
+            continue;
+        }
+
         let lowered = call(&mut client, &["CONFIG", "SET", setting, limit]);
         assert_eq!(lowered, Reply::OK);
 

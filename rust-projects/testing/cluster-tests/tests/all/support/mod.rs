@@ -52,6 +52,13 @@ impl TikvCluster {
         cluster
     }
 
+    /// Starts an imitation that executes some requests, but replies with an error.
+    pub(crate) fn losing_replies(arguments: Vec<String>) -> Self {
+        let cluster = Self::imitation(1, arguments);
+        cluster.inject("kv_ lose_replies 10");
+        cluster
+    }
+
     /// Replaces the faults of an imitation.
     pub(crate) fn inject(&self, faults: &str) {
         let [new, path] = ["new-faults", "faults"].map(|name| self.nodes.path().join(name));
