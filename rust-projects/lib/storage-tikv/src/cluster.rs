@@ -41,11 +41,11 @@ pub(crate) struct Cluster {
 pub enum Peer {
     /// The placement driver (PD), which issues timestamps.
     Driver,
-    /// The store that leads a region.
+    /// A store. Its answer may be a region error.
     Store,
 }
 
-/// A function that is called with the duration of each successful request.
+/// A function that is called with the duration of each answered request.
 pub(crate) type Observer = dyn Fn(Peer, Duration) + Send + Sync;
 
 #[derive(Default)]

@@ -184,7 +184,7 @@ impl TikvEngine {
         self.client.cluster.address()
     }
 
-    /// Calls `observer` with the duration of each request that succeeds from now on, also in
+    /// Calls `observer` with the duration of each request that is answered from now on, also in
     /// clones. It runs on the client's thread, and must not block. Only the first call has an
     /// effect.
     pub fn observe_requests(&self, observer: impl Fn(Peer, Duration) + Send + Sync + 'static) {

@@ -454,8 +454,8 @@ impl Routes {
         }
 
         let mut reply = reply?;
+        self.cluster.observe(Peer::Store, began);
         let Some(error) = reply.take_region_error() else {
-            self.cluster.observe(Peer::Store, began);
             return Ok(reply);
         };
         Box::pin(self.correct_route(route, &error, until)).await;

@@ -344,7 +344,7 @@ impl Transaction<'_, '_> {
             scripts: store.clients.settings().script_limits(),
             ..store.budget
         };
-        if guessing != Guessing::Nothing {
+        if guessing == Guessing::MembersAndKeys {
             budget.scripts.time = budget.scripts.time.min(GUESSING_TIME);
         }
 

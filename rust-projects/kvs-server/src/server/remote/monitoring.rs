@@ -105,7 +105,7 @@ impl Monitored for Store {
 
         page.histogram(
             "kvs_store_request_duration_seconds",
-            "Time of the successful requests to the placement driver and to the stores.",
+            "Time of the answered requests to the placement driver and to the stores.",
         )
         .durations(&[("peer", "pd")], &metrics.driver_durations)
         .durations(&[("peer", "store")], &metrics.store_durations);

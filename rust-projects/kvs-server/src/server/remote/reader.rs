@@ -55,6 +55,8 @@ struct State {
     scanned: ScannedKeys,
     /// The score indexes of the large sorted sets that were read, by their first keys.
     indexes: BTreeMap<Bytes, ScoreIndex>,
+    /// The key prefixes of the collections whose members are too long to fetch them on suspicion.
+    long_collections: BTreeSet<Bytes>,
     round_trip: Duration,
     guessing: Guessing,
     /// The number of the running request.
@@ -66,6 +68,13 @@ struct State {
     /// The metadata records that were read. Each change of a key writes its metadata, so locks on
     /// the metadata also protect the other records.
     metadata_keys: BTreeSet<Bytes>,
+}
+
+impl State {
+    fn is_in_long_collection(&self, key: &Bytes) -> bool {
+        let mut prefixes = self.long_collections.range::<Bytes, _>(..=key);
+        prefixes.next_back().is_some_and(|it| key.starts_with(it))
+    }
 }
 
 struct ScoreIndex {
@@ -136,7 +145,7 @@ impl<'a> TransactionReader<'a> {
         let is_allowed = match state.guessing {
             Guessing::Nothing => false,
             Guessing::MembersAndKeys if is_metadata => true,
-            _ => remote::is_member(key),
+            _ => remote::is_member(key) && !state.is_in_long_collection(key),
         };
         if !is_allowed {
             return false;
@@ -172,6 +181,10 @@ impl<'a> TransactionReader<'a> {
 
     /// Prepares the reads of a large collection, if `record` is the metadata of one.
     fn learn_layout(&self, metadata_key: &Bytes, record: &Bytes) {
+        if let Some(prefix) = remote::long_records(metadata_key, record) {
+            self.state().long_collections.insert(prefix);
+        }
+
         let Some(keys) = remote::entry_records(metadata_key, record) else {
             return;
         };
@@ -210,8 +223,12 @@ impl<'a> TransactionReader<'a> {
         direction: Direction,
     ) -> Pages<'_> {
         let next_segment = move |rest: &mut Range<Bytes>| {
+            // The keys of the segment are remembered beyond this pass, so it must not be a guess.
+            let guessing = std::mem::take(&mut self.state().guessing);
             let local = &self.store.local;
-            let segment = remote::index_segment(self, local, &metadata_key, rest, direction)?;
+            let segment = remote::index_segment(self, local, &metadata_key, rest, direction);
+            self.state().guessing = guessing;
+            let segment = segment?;
 
             let start = (&rest.start).max(&segment.keys.start).clone();
             let end = (&rest.end).min(&segment.keys.end).clone();

@@ -27,6 +27,8 @@ const SMALL_BYTES: u64 = 256 << 10;
 /// latter bounds the amortised cost at half a written record for each change.
 const BASE_CHANGES: u64 = 256;
 const CHANGES_PER_RECORD: u64 = 4;
+/// Average size above which the records of a collection count as long.
+const LONG_RECORD_BYTES: u64 = 16 << 10;
 
 /// A part of the score index of a sorted set.
 #[derive(Debug)]
@@ -76,6 +78,14 @@ pub fn entry_records(engine_key: &[u8], record: &Bytes) -> Option<[Bytes; 2]> {
         Kind::Hash | Kind::Set => return None,
     };
     Some(keys.map(|key| large.engine_key(&key)))
+}
+
+/// Returns the common prefix of a collection's records, if this is the record of its metadata and
+/// they are so long that fetching them in advance costs more than a round trip.
+pub fn long_records(engine_key: &[u8], record: &Bytes) -> Option<Bytes> {
+    let (_, large) = large_collection(engine_key, record)?;
+    let is_long = large.usage.bytes > LONG_RECORD_BYTES.saturating_mul(large.usage.keys);
+    is_long.then(|| large.engine_key(&[]))
 }
 
 /// Returns the kind and the location of a large collection, if this is the record of its metadata.

@@ -455,7 +455,7 @@ impl Settings {
                 Err("a limit on the data needs the engine `kvs`".to_owned())
             }
             // Redis users expect this to limit the data. Local engines at least bound their caches.
-            Setting::MaxMemory if self.is_replicated() && !self.can_evict.load(Relaxed) => Err(
+            Setting::MaxMemory if value != 0 && self.is_replicated() && !self.can_evict.load(Relaxed) => Err(
                 "with --store, nothing limits the data; --max-memory limits the server's own memory"
                     .to_owned(),
             ),

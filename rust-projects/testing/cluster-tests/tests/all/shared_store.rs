@@ -254,6 +254,41 @@ fn wrong_guesses_about_a_scripts_keys_have_no_effect() {
     assert_eq!(call(client, &["EVAL", wait, "0"]), Reply::Integer(1));
 }
 
+/// The first script guesses that the set is absent. The last one finds it among the changes of the
+/// transaction, and scans its stored members.
+#[test]
+fn wrong_guess_does_not_hide_the_members_of_a_sorted_set() {
+    let cluster = cluster(1);
+    let (_server, port) = server(&cluster);
+    let client = &mut connect(port);
+    let members = String::from_iter((0..200).map(|n| format!(" {n} member{n}")));
+    pipeline(client, &[&format!("ZADD z{members}")]);
+
+    let requests = [
+        "EVAL return(redis.call('EXISTS','z')) 0",
+        "MULTI",
+        "DBSIZE",
+        "ZADD z 1000 new",
+        "EXEC",
+        "EVAL return(redis.call('ZPOPMIN',KEYS[1])[1]) 1 z",
+    ];
+    let popped = pipeline(client, &requests);
+    assert_eq!(popped, Some(Reply::Bulk("member0".into())));
+}
+
+/// The reads take longer than a script may run on guesses.
+#[test]
+fn slow_transaction_has_the_whole_time_limit() {
+    let cluster = TikvCluster::imitation(1, Vec::new());
+    let (_server, port) = server_with(&cluster, &["--max-script-time-ms=600000"]);
+    cluster.inject("kv_scan delay 400");
+    let requests = [
+        "MULTI", "KEYS a*", "KEYS b*", "KEYS c*", "KEYS d*", "INCR n", "EXEC",
+    ];
+    let reply = pipeline(&mut connect(port), &requests);
+    assert!(matches!(reply, Some(Reply::Array(_))), "{reply:?}");
+}
+
 #[test]
 fn replies_about_the_server_in_a_transaction_are_limited() {
     let cluster = cluster(1);

@@ -50,17 +50,13 @@ impl Monitored {
 }
 
 #[test]
-fn server_is_unhealthy_while_no_store_answers() {
-    let (cluster, _) = start_with_regions(&[]);
+fn server_is_unhealthy_while_the_cluster_is_silent() {
+    let (mut cluster, _) = start_with_regions(&[]);
     let server = Monitored::start(&cluster, &["--store-timeout=1"]);
     server.page("/healthz", 200);
 
-    cluster.inject("kv_ refuse not_leader");
-    assert!(
-        server
-            .page("/healthz", 503)
-            .contains("no answer from any store")
-    );
+    cluster.nodes.kill(1);
+    assert!(server.page("/healthz", 503).contains("no answer from"));
     server.page("/livez", 200);
     server.await_metric("kvs_store_up", |up| up == 0.0);
 
@@ -68,7 +64,7 @@ fn server_is_unhealthy_while_no_store_answers() {
     assert!(matches!(reply, Reply::Error(_)), "{reply:?}");
     server.await_metric("kvs_store_failed_transactions_total", |count| count >= 1.0);
 
-    cluster.inject("");
+    cluster.run(1);
     server.page("/healthz", 200);
 }
 
