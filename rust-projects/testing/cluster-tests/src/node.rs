@@ -4,7 +4,7 @@
 //! The node exits when its standard input is closed. So no node keeps running if a test is killed.
 
 #[cfg(debug_assertions)]
-mod fixed_clock;
+mod test_hooks;
 
 use std::process::ExitCode;
 
@@ -19,6 +19,6 @@ fn main() -> ExitCode {
         std::process::exit(0);
     });
     #[cfg(debug_assertions)]
-    fixed_clock::install();
+    test_hooks::install();
     kvstore_raft::program::main()
 }

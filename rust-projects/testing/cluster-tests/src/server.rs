@@ -6,7 +6,7 @@
 //! variables `TEST_BATCH_BYTES` and `TEST_REPLY_BYTES` must then contain its limits.
 
 #[cfg(debug_assertions)]
-mod fixed_clock;
+mod test_hooks;
 
 use kvs_server::server::{self, Args, Config, StoreTest};
 
@@ -16,7 +16,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         std::process::exit(0);
     });
     #[cfg(debug_assertions)]
-    fixed_clock::install();
+    test_hooks::install();
     let mut config = Config::new(&command_line::parse::<Args>())?;
     if std::env::var_os("TEST_CLOCK").is_some() {
         config.store_test = Some(StoreTest {

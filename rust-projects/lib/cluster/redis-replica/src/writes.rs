@@ -1,6 +1,5 @@
 //! Requests that the leader executes: writes, scripts that may write, and WATCH.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -112,18 +111,9 @@ impl Writer {
         let reader = transaction.reader();
         let now = transaction.now;
         let mut effects = executor::Effects::default();
-        let execute = || {
-            self.executor
-                .execute(request, reader, now, &budget, &mut effects)
-        };
-
-        // A retry would cause the same panic on the next leader.
-        let result = catch_unwind(AssertUnwindSafe(execute)).unwrap_or_else(|_| {
-            effects.clear();
-            Ok(Reply::error(
-                "ERR internal error; nothing was done, see the leader's log output",
-            ))
-        });
+        let result = self
+            .executor
+            .execute(request, reader, now, &budget, &mut effects);
 
         self.work_bytes += effects.read_bytes;
         (result, effects)

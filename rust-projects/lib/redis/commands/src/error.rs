@@ -30,6 +30,9 @@ pub enum Error {
     /// A script has exceeded another one of its limits.
     #[error("the script was stopped and changed nothing: {0}")]
     ScriptStopped(String),
+    /// A command has panicked, which is a bug.
+    #[error("internal error; nothing was done, see the server's log output")]
+    Panicked,
     /// The engine failed to read.
     #[error(transparent)]
     Storage(#[from] storage::Error),

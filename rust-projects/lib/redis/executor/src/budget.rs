@@ -252,6 +252,9 @@ impl<'a> Metered<'a> {
 
 impl Reader for Metered<'_> {
     fn get(&self, key: &[u8]) -> storage::Result<Option<Bytes>> {
+        #[cfg(debug_assertions)]
+        assert_ne!(crate::TEST_PANIC_KEY.get(), Some(&key));
+
         let value = self.reader.get(key)?;
         self.count(key, value.as_ref())?;
         Ok(value)

@@ -1,5 +1,6 @@
 //! The function that turns a request into a reply and effects.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use commands::clock::StoreTime;
@@ -7,7 +8,8 @@ use commands::eviction::Reserve;
 use commands::keyspace::{self, EXPIRY_STEP_BYTES, Swept};
 use commands::messages::Message;
 use commands::{
-    CommandKind, Context, LocalState, OUT_OF_MEMORY, RequestMemory, Result, Scripts, StagedChanges,
+    CommandKind, Context, Error, LocalState, OUT_OF_MEMORY, RequestMemory, Result, Scripts,
+    StagedChanges,
 };
 use resp::Reply;
 use storage::{Batch, Op, Reader};
@@ -27,6 +29,10 @@ const SMALL_WRITE_BYTES: usize = 1 << 20;
 /// replies from every backend. Release builds do not have it.
 #[cfg(debug_assertions)]
 pub static TEST_CLOCK: std::sync::OnceLock<fn() -> StoreTime> = std::sync::OnceLock::new();
+
+/// If set, a command panics when it reads this engine key. Release builds do not have it.
+#[cfg(debug_assertions)]
+pub static TEST_PANIC_KEY: std::sync::OnceLock<&[u8]> = std::sync::OnceLock::new();
 
 /// The state on which a request is executed.
 #[derive(Clone, Copy)]
@@ -139,8 +145,9 @@ impl Effects {
 /// such as a wrong syntax, is a reply.
 ///
 /// # Errors
-/// The request exceeds `budget`, reading failed, or the stored data has an unknown format. No
-/// change is added. Send [`commands::Error::to_reply`], or execute the request again.
+/// The request exceeds `budget`, reading failed, the stored data has an unknown format, or a
+/// command has panicked. No change is added. Send [`commands::Error::to_reply`], or execute the
+/// request again.
 #[inline]
 pub fn execute(
     request: &Request,
@@ -180,11 +187,13 @@ pub fn execute(
     }
 
     let start = effects.batch.len();
-    let result = if context.is_full && view.local.reserve() != Reserve::Spent {
-        run_on_reserve(request, &context, view.watcher, budget, effects)
-    } else {
-        run(&request.body, &context, view.watcher, budget, effects)
-    };
+    let result = catch_panic(|| {
+        if context.is_full && view.local.reserve() != Reserve::Spent {
+            run_on_reserve(request, &context, view.watcher, budget, effects)
+        } else {
+            run(&request.body, &context, view.watcher, budget, effects)
+        }
+    });
     let result = result.and_then(|reply| {
         if effects.batch.len() > start {
             let written_bytes = size(&effects.batch.ops()[start..]);
@@ -210,6 +219,16 @@ pub fn execute(
         effects.batch.truncate(start);
         reader.meter.explain(error, request)
     })
+}
+
+/// Turns a panic of `commands` into an error. Otherwise a client that retries its request would
+/// stop one node after another.
+///
+/// This is safe because commands only collect their changes in a batch, and a script's interpreter
+/// is dropped during the unwinding.
+#[inline(always)]
+fn catch_panic(commands: impl FnOnce() -> Result<Reply>) -> Result<Reply> {
+    catch_unwind(AssertUnwindSafe(commands)).unwrap_or_else(|_| Err(Error::Panicked))
 }
 
 /// Returns true if a client's request must be rejected, because it takes the data beyond the

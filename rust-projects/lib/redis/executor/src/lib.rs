@@ -26,7 +26,7 @@
 //!        `-------replies--------- 3. return the replies
 //! ```
 //!
-//! A backend knows no command names. If it is the only writer of its data, it calls [`execute`]
+//! A backend knows no data commands. If it is the only writer of its data, it calls [`execute`]
 //! through an [`Executor`], which also keeps the watched keys and plans expiry and eviction.
 //! Read-only requests can run beside it on snapshots, through [`Readers`].
 
@@ -47,9 +47,9 @@ pub use budget::Budget;
 pub use clock::coarse_time;
 pub use codec::{decode_reply, encode_reply};
 pub use commands::{Error, Result};
-#[cfg(debug_assertions)]
-pub use execute::TEST_CLOCK;
 pub use execute::{Effects, View, execute, warm_up};
+#[cfg(debug_assertions)]
+pub use execute::{TEST_CLOCK, TEST_PANIC_KEY};
 pub use readers::{FollowUp, Readers};
 pub use request::{Access, Body, Call, Request};
 pub use scripting::{Interpreter, NOT_BUSY, RunningScripts, stored_libraries};

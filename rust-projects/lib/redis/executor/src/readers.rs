@@ -4,7 +4,6 @@
 //! [short budget](Budget::shortened) on the thread that has received it. If the read exceeds that,
 //! the backend restarts it on a snapshot, on one of a fixed number of threads.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use commands::{Database, Error, Result, Scripts};
@@ -68,13 +67,7 @@ impl Readers {
         let interpreter =
             idle.unwrap_or_else(|| Interpreter::new(budget.clock).listed_in(self.running.clone()));
 
-        // A client that retries the script would otherwise crash one node after another.
-        let result = catch_unwind(AssertUnwindSafe(|| execute_with(Some(&interpreter))));
-        let Ok(result) = result else {
-            return Ok(Reply::error(
-                "ERR internal error; nothing was done, see the server's log output",
-            ));
-        };
+        let result = execute_with(Some(&interpreter));
         lock(&self.idle_interpreters).push(interpreter);
         result
     }

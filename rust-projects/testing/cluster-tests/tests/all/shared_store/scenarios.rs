@@ -280,7 +280,31 @@ fn play_all(cluster: &TikvCluster, backend: &Backend) {
     }
 
     assert!(wrong.is_empty(), "{wrong}");
+    panicking_request_changes_nothing(Player::new(cluster, backend).port());
     transfer_above_the_budget_changes_nothing(Player::new(cluster, backend));
+}
+
+fn panicking_request_changes_nothing(port: u16) {
+    let client = &mut connect(port);
+    let script = "redis.call('INCR','n');redis.pcall('GET','panic')";
+    for commands in [
+        &["GET panic"][..],
+        &["INCR panic"],
+        &["MULTI", "INCR n", "GET panic", "EXEC"],
+        &[&format!("EVAL {script} 0")],
+        &["EVAL_RO return(redis.call('GET','panic')) 0"],
+    ] {
+        let reply = pipeline(client, commands).unwrap();
+        assert!(
+            matches!(&reply, Reply::Error(text) if text.starts_with("ERR internal error")),
+            "{commands:?}: {reply:?}"
+        );
+    }
+
+    // The neighbours in a pipeline share the transaction, and take effect.
+    let increment = "EVAL return(redis.call('INCR','n')) 0";
+    let reply = pipeline(client, &["INCR n", "INCR panic", increment]);
+    assert_eq!(reply, Some(Reply::Integer(2)));
 }
 
 fn transfer_above_the_budget_changes_nothing(mut player: Player<'_>) {

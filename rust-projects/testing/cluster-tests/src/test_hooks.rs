@@ -1,4 +1,4 @@
-//! A clock that only a test advances.
+//! A clock that only a test advances, and a key that makes commands panic.
 
 use std::path::PathBuf;
 use std::sync::LazyLock;
@@ -11,9 +11,12 @@ static FILE: LazyLock<Option<PathBuf>> = LazyLock::new(|| {
     Some(dir.with_file_name("fixed-clock")).filter(|path| path.exists())
 });
 
+/// Makes each command panic that reads the key `panic`.
+///
 /// If a file `fixed-clock` lies next to the data directory, its last complete line is the time of
 /// all requests, in milliseconds since 1970.
 pub(crate) fn install() {
+    executor::TEST_PANIC_KEY.get_or_init(|| b"rpanic");
     if FILE.is_some() {
         executor::TEST_CLOCK.get_or_init(|| || read().expect("the test has written the clock"));
     }
