@@ -4,6 +4,7 @@ mod book;
 mod builds;
 mod cycles;
 mod edges;
+mod excerpts;
 mod formulas;
 mod generated;
 mod install;
@@ -44,8 +45,8 @@ enum Verb {
     Edges,
     /// Check that all commands of a profile share one build of each crate
     Builds,
-    /// Check the format, links in Markdown, generated files, and that planted bugs still apply
-    /// (needs lychee)
+    /// Check the format, links and excerpts in Markdown, generated files, and that planted bugs
+    /// still apply (needs lychee)
     Tidy,
     /// Plant each bug of `xtask/planted/` in a copy of the workspace and check that its tests fail
     Planted(planted::Arguments),

@@ -1,21 +1,23 @@
-//! `cargo xtask tidy`: checks the format, links in Markdown, generated files, and that planted bugs
-//! still apply.
+//! `cargo xtask tidy`: checks the format, links and excerpts in Markdown, generated files, and that
+//! planted bugs still apply.
 
 use std::path::PathBuf;
 
 use crate::metadata::Metadata;
 use crate::run::{Error, output, report, root, rustfmt};
-use crate::{generated, links, planted};
+use crate::{excerpts, generated, links, planted};
 
 /// Checks all files that git does not ignore.
 pub(crate) fn run() -> Result<(), Error> {
+    let mut pages = files()?;
+    pages.retain(|file| file.extension().is_some_and(|extension| extension == "md"));
+
     let metadata = Metadata::read()?;
     let mut findings = planted::findings(&metadata)?;
     findings.extend(generated::findings()?);
+    findings.extend(excerpts::findings(&pages)?);
     report(findings)?;
 
-    let mut pages = files()?;
-    pages.retain(|file| file.extension().is_some_and(|extension| extension == "md"));
     links::check(&pages)?;
 
     rustfmt(&["--check"])

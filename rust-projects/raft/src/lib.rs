@@ -103,8 +103,11 @@
 //! 4. `election.rs`: leader election.
 //! 5. `replication.rs`: log replication and the commit rule. `log.rs`, `writes.rs` and
 //!    `progress.rs` hold the data.
-//! 6. `reads.rs`, `membership.rs` and `snapshot.rs`: the other parts of the paper, in any order.
-//! 7. `catch_up.rs` and `liveness.rs`: help for slow followers and busy leaders.
+//! 6. `reads.rs`: linearizable reads.
+//! 7. `membership.rs` and `snapshot.rs`: the other parts of the paper, in any order.
+//! 8. `catch_up.rs` and `liveness.rs`: help for slow followers and busy leaders.
+//!
+//! The files in `tests/scenarios` are commented transcripts of hard cases, such as Figure 8.
 
 mod catch_up;
 mod configuration;
