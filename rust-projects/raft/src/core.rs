@@ -239,8 +239,12 @@ impl Core {
 
     /// Processes an input and returns the work for the caller. If `now` is earlier than in a
     /// previous call, the latest time so far is used instead.
+    ///
+    /// # Panics
+    /// Only if a bug has broken an invariant. No message of a peer causes a panic.
     #[must_use]
     pub fn step(&mut self, now: Time, input: Input) -> Outputs {
+        let before = self.before_step();
         self.now = self.now.max(now);
 
         match input {
@@ -261,7 +265,9 @@ impl Core {
         }
 
         self.handle_timeouts();
-        self.finish()
+        let outputs = self.finish();
+        self.assert_invariants(&before, &outputs);
+        outputs
     }
 
     /// Returns the time at which the caller must pass [`Input::Tick`] if it has no other input
@@ -386,6 +392,13 @@ impl Core {
         self.hard_state = hard_state;
         self.writes.change_hard_state();
         self.write().hard_state = Some(hard_state);
+    }
+
+    /// Deletes the log entries from index `first` on.
+    pub(crate) fn truncate(&mut self, first: Index) {
+        assert!(first > self.committed, "a committed entry is never deleted");
+        self.log.truncate(first);
+        self.writes.overwrite(first);
     }
 
     /// Handles the report that write `number` is durable. Its entries and its vote now count

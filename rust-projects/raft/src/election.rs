@@ -224,8 +224,7 @@ impl Core {
 
         let first = leader.first_of_term.max(self.committed + 1);
         self.become_follower(self.hard_state.term, None);
-        self.log.truncate(first);
-        self.writes.overwrite(first);
+        self.truncate(first);
 
         // Let the other servers campaign first: a leader without the entries of earlier terms
         // replaces them.

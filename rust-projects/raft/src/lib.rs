@@ -106,6 +106,7 @@
 //! 6. `reads.rs`: linearizable reads.
 //! 7. `membership.rs` and `snapshot.rs`: the other parts of the paper, in any order.
 //! 8. `catch_up.rs` and `liveness.rs`: help for slow followers and busy leaders.
+//! 9. `invariants.rs`: the rules that each step must keep.
 //!
 //! The files in `tests/scenarios` are commented transcripts of hard cases, such as Figure 8.
 
@@ -114,6 +115,7 @@ mod configuration;
 mod core;
 mod election;
 mod input;
+mod invariants;
 mod leader;
 mod liveness;
 mod log;

@@ -124,7 +124,7 @@ impl Log {
     /// Appends an entry to the log. If it contains a configuration, this configuration is in effect
     /// immediately (section 6).
     pub(crate) fn push(&mut self, entry: Entry) {
-        debug_assert_eq!(entry.id.index, self.last().index + 1);
+        assert_eq!(entry.id.index, self.last().index + 1, "a log has no gaps");
 
         if let Payload::Configuration(configuration) = &entry.payload {
             self.configurations.push(LoggedConfiguration {

@@ -134,6 +134,11 @@ impl Core {
             return;
         };
 
+        assert!(
+            index >= leader.first_of_term,
+            "a read index covers all entries of earlier leaders (section 8)"
+        );
+
         // The state machine may lag behind the commit index, so the server that serves the read
         // must first apply its log up to `index` (step 4).
         for ReadRequest { from, id } in requests {

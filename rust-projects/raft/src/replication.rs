@@ -261,7 +261,11 @@ impl Core {
 
         let newly_committed = self.log.range(self.committed + 1, index);
         let bytes: usize = newly_committed.map(Entry::size).sum();
-        leader.uncommitted_bytes = leader.uncommitted_bytes.saturating_sub(bytes);
+        assert!(
+            bytes <= leader.uncommitted_bytes,
+            "each uncommitted entry was counted"
+        );
+        leader.uncommitted_bytes -= bytes;
         let old_committed = std::mem::replace(&mut self.committed, index);
         self.output_committed();
 
@@ -358,8 +362,7 @@ impl Core {
         // truncated the log, a delayed one would delete entries that this follower has since
         // acknowledged, and that the leader may have committed.
         if first <= self.log.last().index {
-            self.log.truncate(first);
-            self.writes.overwrite(first);
+            self.truncate(first);
         }
 
         // Step 4: append only what is missing, which makes AppendEntries idempotent.

@@ -52,7 +52,7 @@ fn metrics(host: &ServerHost) -> String {
     .durations(&[], &host.committer.sync_durations);
 
     // An engine without a memory limit would have to read all records to count them.
-    let memory_limit = host.clients.settings().memory_limit();
+    let memory_limit = host.clients.settings().data().memory_limit;
     let storage = StorageMetrics {
         memory_limit,
         records: memory_limit

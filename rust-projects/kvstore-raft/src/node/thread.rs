@@ -380,19 +380,12 @@ impl Node {
     fn execute(&mut self) -> Result<(), NodeError> {
         if let Some(clients) = self.inbox.redis_clients().get() {
             let reader = self.replica.machine().engine().latest();
-            let stored = |name: &[u8]| commands::stored_settings::read(reader, name);
-            let events = clients.settings().stored_keyspace_events(stored);
-            let script_limits = clients.settings().stored_script_limits(stored);
             // The Redis service reads these records too, and so reports their damage.
-            if let Ok(limit) = clients.settings().stored_memory_limit(stored) {
-                self.replica.memory_limit = limit;
-            }
-            if let Ok(events) = events {
-                self.replica.keyspace_events = events;
-            }
-            self.replica.script_limits = script_limits;
+            let stored = |name: &[u8]| commands::stored_settings::read(reader, name);
+            let settings = clients.settings().stored_data(stored);
+            self.replica.configure(settings);
             self.replica.set_host(clients);
-            self.replica.pauses_long_reads = clients.is_budget_exceeded();
+            self.replica.pause_long_reads(clients.is_budget_exceeded());
         }
 
         while let Some(finished) = self.workers.finished() {
@@ -776,7 +769,7 @@ impl Node {
         let (_, metrics) = self.storage_metrics.get_or_insert_with(|| {
             let clients = self.inbox.redis_clients().get();
             let metrics = StorageMetrics {
-                memory_limit: clients.and_then(|clients| clients.settings().memory_limit()),
+                memory_limit: clients.and_then(|clients| clients.settings().data().memory_limit),
                 records: commands::keyspace::Footprint::of_engine(
                     self.replica.machine().engine().latest(),
                 )

@@ -16,6 +16,7 @@ use super::format::{
     CHECK_LEN, Change, FRAME_LEN, FrameKind, FrameWriter, Record, put_len, tombstone_len,
 };
 use super::index::{Cursor, MIN_RUN_KEYS, Version, WARM};
+use super::invariant::invariant;
 use super::pending::{LogTask, PendingFrame};
 use super::reserve::Purpose;
 use super::shared::{EngineInner, RangeDeletion, Writer};
@@ -86,7 +87,8 @@ impl EngineInner {
         let seq = self.applied() + 1;
         let mut buffer = std::mem::take(&mut writer.spare);
         buffer.clear();
-        buffer.reserve(work.frame_bound() as usize);
+        let max_len = work.frame_bound();
+        buffer.reserve(max_len as usize);
         let frame = FrameWriter::new(buffer, FrameKind::Batch);
 
         let mut step = ApplyStep {
@@ -120,6 +122,14 @@ impl EngineInner {
         let bytes = frame.finish(segment.header.salt, offset, seq, durable);
         writer.position += bytes.len() as u64;
         writer.pending_bytes += bytes.len();
+        invariant!(
+            durable <= offset,
+            "the durable position never passes the written one"
+        );
+        invariant!(
+            bytes.len() as u64 <= max_len,
+            "a frame fits into the space that was allocated for it"
+        );
 
         // The frame must be in the ring before `applied` shows the batch to readers.
         let bytes = Bytes::from(bytes);
@@ -268,7 +278,7 @@ impl ApplyStep<'_> {
             .delete(key, tombstone, || self.shared.positions())
         {
             let offset = self.push_record(Change::Delete { key });
-            debug_assert_eq!(offset, tombstone.offset);
+            invariant!(offset == tombstone.offset, "the index points to the record");
             self.add_live_bytes(record_len);
             self.shared.count_deletion(self.writer, key, old, tombstone);
         }

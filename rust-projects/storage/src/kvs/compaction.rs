@@ -23,6 +23,7 @@ use super::format::{Change, Frame, PlacedRecord, version_len};
 use super::frames::Frames;
 use super::hint::hint_path;
 use super::index::{Positions, Version};
+use super::invariant::invariant;
 use super::key_list::KeyList;
 use super::output::Output;
 use super::plan::{Move, Plan, RangeMove, Replaced};
@@ -145,6 +146,10 @@ impl EngineInner {
         // whatever the sync policy is.
         self.commit(CommitMode::ForceSync)?;
         for victim in victims {
+            invariant!(
+                victim.id() != self.active_end().0.id(),
+                "the active segment is never compacted"
+            );
             self.segments.remove(victim.id());
         }
         Ok(Some(Replaced {

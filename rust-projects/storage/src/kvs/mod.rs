@@ -56,6 +56,7 @@ mod hint;
 mod hint_stream;
 mod index;
 mod inspect;
+mod invariant;
 mod key_list;
 mod loader;
 mod maintenance;

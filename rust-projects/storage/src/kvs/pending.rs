@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use bytes::Bytes;
 
 use super::index::Version;
+use super::invariant::invariant;
 use super::segment::Segment;
 use crate::Seq;
 use crate::mutex::lock;
@@ -54,11 +55,16 @@ impl Ring {
     }
 
     pub(super) fn put(&self, frame: Arc<PendingFrame>) {
-        self.slot(frame.seq).replace(frame);
+        let previous = self.slot(frame.seq).replace(frame);
+        invariant!(previous.is_none(), "the ring never overflows");
     }
 
     pub(super) fn clear(&self, seq: Seq) {
-        self.slot(seq).take();
+        let written = self.slot(seq).take();
+        invariant!(
+            written.is_some_and(|frame| frame.seq == seq),
+            "a frame stays in the ring until it is written"
+        );
     }
 
     /// Returns the value of `version`, if its frame is still in the ring.

@@ -13,6 +13,7 @@ use super::format::{
     self, CHECK_LEN, FRAME_LEN, Frame, FrameKind, HEADER_LEN, Header, LAYOUT, SegmentKind,
 };
 use super::index::Version;
+use super::invariant::invariant;
 use crate::file::{self, File, FileSystem};
 use crate::log::{self, Piece, Pieces, salt};
 use crate::mutex::lock;
@@ -245,7 +246,7 @@ impl Segment {
     /// Appends frames at `offset`, the current end of the segment. Written bytes are never
     /// overwritten, so they can be cached.
     pub(super) fn write(&self, bytes: &[u8], offset: u64) -> Result<()> {
-        debug_assert_eq!(offset, self.size(), "a segment only grows");
+        invariant!(offset == self.size(), "a segment only grows");
         // A segment that was closed cleanly accepts more frames after its footer.
         self.sealed.store(false, Ordering::Release);
         self.with_file(|file| file.write_all_at(bytes, offset))?;

@@ -5,6 +5,7 @@ use std::sync::{Arc, MutexGuard, PoisonError};
 
 use super::apply::WriteInput;
 use super::format::{FRAME_LEN, HEADER_LEN};
+use super::invariant::invariant;
 use super::pending::{LogTask, PendingFrame, Ring};
 use super::read::{Position, View};
 use super::reserve::Purpose;
@@ -117,6 +118,8 @@ impl EngineInner {
             self.sync_segment(segment)?;
         }
 
+        self.check_commit(&committer, &pending, target);
+
         // Clear the ring before updating `visible`, because the writer may reuse the slots as soon
         // as `visible` has its new value.
         let batches = pending.len() as u64;
@@ -141,6 +144,25 @@ impl EngineInner {
             }
         }
         Ok(target)
+    }
+
+    /// Checks that the batches up to `target` may become visible, after `written` was written.
+    fn check_commit(&self, committer: &Committer, written: &[LogTask], target: Seq) {
+        let positions = written.iter().filter_map(|task| match task {
+            LogTask::Frame(frame) => Some(frame.seq),
+            LogTask::Seal(_) => None,
+        });
+        invariant!(
+            positions.eq(self.visible() + 1..=target),
+            "each batch is written once, in order"
+        );
+
+        if self.options.sync == SyncPolicy::Always {
+            invariant!(
+                committer.last.as_ref().is_none_or(|it| it.unsynced() == 0),
+                "a batch is synced before it is acknowledged"
+            );
+        }
     }
 
     /// Makes everything applied durable, ends the log with a footer and rejects all later writes.

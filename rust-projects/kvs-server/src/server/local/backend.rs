@@ -7,7 +7,7 @@ use commands::keyspace::PREFETCH_KEYS;
 use commands::{CommandId, waiting};
 use executor::{Budget, Effects, Request, View, Watch, coarse_time};
 use resp::Reply;
-use resp_server::{Backend, Client, Memory, ServerInfo};
+use resp_server::{Backend, Client, Executed, Memory, ServerInfo};
 use storage::Seq;
 
 use super::locked_store::{LockedStore, Reads, RetryReason, SHORT_SCRIPT_TIME};
@@ -29,8 +29,6 @@ const KILL_INTERVAL: Duration = Duration::from_millis(10);
 pub(crate) struct LocalBackend {
     store: Arc<Store>,
     client: Arc<Client>,
-    durations: Vec<Duration>,
-    replied_at_once: bool,
     /// True if the client's last script was long. The next one then gets its own thread at once,
     /// because job queues repeat such scripts in a loop.
     expects_long_script: bool,
@@ -56,8 +54,6 @@ impl LocalBackend {
         Self {
             store,
             client,
-            durations: Vec::new(),
-            replied_at_once: false,
             expects_long_script: false,
             long_read: None,
             uncommitted: Uncommitted::default(),
@@ -66,20 +62,20 @@ impl LocalBackend {
 
     /// Executes at least the first of `requests`. Returns the position that must be durable before
     /// the replies are sent.
-    async fn execute(&mut self, requests: &[Request], replies: &mut Vec<Reply>) -> Seq {
+    async fn execute(&mut self, requests: &[Request], executed: &mut Executed) -> Seq {
         let first = &requests[0];
         if first.reads_records() && self.store.gate.try_read().is_err() {
-            replies.push(self.read_records(first));
+            executed.replies.push(self.read_records(first));
             return 0;
         }
         if self.expects_long_script && first.can_be_slow() && !first.is_read_only() {
-            return self.run_long_script(first, replies).await;
+            return self.run_long_script(first, executed).await;
         }
 
         if self.long_read.is_some()
             && self.long_read == first_command(first)
             && first.is_read_only()
-            && let Some(position) = Box::pin(self.read_snapshot(first, replies)).await
+            && let Some(position) = Box::pin(self.read_snapshot(first, executed)).await
         {
             return position;
         }
@@ -93,14 +89,14 @@ impl LocalBackend {
                 Reads::MayWait
             };
             let gate_guard = store.gate.read().await;
-            let (position, retry) = self.take_turn(requests, reads, replies);
+            let (position, retry) = self.take_turn(requests, reads, executed);
             drop(gate_guard);
 
             match retry {
-                _ if !replies.is_empty() => return position,
-                Some(RetryReason::Time) => return self.run_long_script(first, replies).await,
+                _ if !executed.replies.is_empty() => return position,
+                Some(RetryReason::Time) => return self.run_long_script(first, executed).await,
                 Some(RetryReason::LongRead) => {
-                    if let Some(position) = Box::pin(self.read_snapshot(first, replies)).await {
+                    if let Some(position) = Box::pin(self.read_snapshot(first, executed)).await {
                         return position;
                     }
                 }
@@ -124,11 +120,11 @@ impl LocalBackend {
 
     /// Executes a long read without the lock. Returns the position that must be durable before the
     /// reply is sent; `None` if the read needs a turn after all.
-    async fn read_snapshot(&mut self, request: &Request, replies: &mut Vec<Reply>) -> Option<Seq> {
+    async fn read_snapshot(&mut self, request: &Request, executed: &mut Executed) -> Option<Seq> {
         let client = Arc::clone(&self.client);
         let mut read = self.store.read_snapshot(request.clone(), client).await?;
         self.long_read = first_command(request).filter(|_| read.was_long);
-        self.durations.push(read.duration);
+        executed.durations.push(read.duration);
 
         if let Some(follow_up) = read.follow_up {
             let _gate_guard = self.store.gate.read().await;
@@ -139,7 +135,7 @@ impl LocalBackend {
             follow_up.finish(outcome.first(), &mut read.reply);
         }
 
-        replies.push(read.reply);
+        executed.replies.push(read.reply);
         Some(read.position)
     }
 
@@ -159,7 +155,7 @@ impl LocalBackend {
 
     /// Executes `request` on another thread, while all other turns wait at the gate. Returns the
     /// position that must be durable before the reply is sent.
-    async fn run_long_script(&mut self, request: &Request, replies: &mut Vec<Reply>) -> Seq {
+    async fn run_long_script(&mut self, request: &Request, executed: &mut Executed) -> Seq {
         let closed_gate = Arc::clone(&self.store.gate).write_owned().await;
         let store = Arc::clone(&self.store);
         let request = request.clone();
@@ -177,12 +173,12 @@ impl LocalBackend {
         let (position, own_replies) = ended.expect("a request does not panic");
 
         let took = coarse_time() - began;
-        self.durations.push(took);
+        executed.durations.push(took);
         self.expects_long_script = took > SHORT_SCRIPT_TIME / 4;
 
         let reply_bytes = own_replies.iter().map(Reply::memory_bytes).sum();
         self.client.set_memory(Memory::Replies, reply_bytes);
-        replies.extend(own_replies);
+        executed.replies.extend(own_replies);
         position
     }
 
@@ -193,7 +189,7 @@ impl LocalBackend {
         &mut self,
         requests: &[Request],
         mut reads: Reads,
-        replies: &mut Vec<Reply>,
+        executed: &mut Executed,
     ) -> (Seq, Option<RetryReason>) {
         let mut locked = LockedStore::new(&self.store);
         // Check this under the lock, so that several threads cannot each add a large reply.
@@ -201,6 +197,7 @@ impl LocalBackend {
             return (0, None);
         }
 
+        let replies = &mut executed.replies;
         let mut retry = None;
         let mut began = coarse_time();
         let deadline = began + TURN_TIME;
@@ -216,7 +213,7 @@ impl LocalBackend {
 
             reply_bytes += replies[index].memory_bytes();
             let ended = coarse_time();
-            self.durations.push(ended - began);
+            executed.durations.push(ended - began);
             began = ended;
             reads = Reads::CachedOnly;
 
@@ -242,11 +239,11 @@ impl Backend for LocalBackend {
         &self.store.budget
     }
 
-    async fn submit(&mut self, requests: &[Request], replies: &mut Vec<Reply>) {
-        self.durations.clear();
-        let position = self.execute(requests, replies).await;
+    async fn submit(&mut self, requests: &[Request], executed: &mut Executed) {
+        let position = self.execute(requests, executed).await;
 
-        self.replied_at_once = self.store.host.committer.has_acknowledged(position);
+        let replies = &mut executed.replies;
+        executed.was_immediate = self.store.host.committer.has_acknowledged(position);
         if let Err(error) = self.wait_for_commit(position, replies.len()).await {
             // Each of these replies may be based on data that was lost.
             replies.fill(error);
@@ -259,20 +256,19 @@ impl Backend for LocalBackend {
         }
 
         let _gate_guard = Arc::clone(&self.store.gate).try_read_owned().ok()?;
-        let mut replies = Vec::new();
-        self.durations.clear();
+        let mut executed = Executed::default();
         let (position, _) = self.take_turn(
             std::slice::from_ref(request),
             Reads::CachedOnly,
-            &mut replies,
+            &mut executed,
         );
-        let reply = replies.pop().filter(|reply| !waiting::is_nothing(reply))?;
+        let reply = executed.replies.pop_if(|it| !waiting::is_nothing(it))?;
 
         let uncommitted = &mut self.uncommitted;
         uncommitted.position = uncommitted.position.max(position);
         uncommitted.requests += 1;
         uncommitted.reply_bytes += reply.memory_bytes();
-        uncommitted.time += self.durations[0];
+        uncommitted.time += executed.durations[0];
         Some(reply)
     }
 
@@ -281,14 +277,6 @@ impl Backend for LocalBackend {
             position, requests, ..
         } = std::mem::take(&mut self.uncommitted);
         self.wait_for_commit(position, requests).await
-    }
-
-    fn durations(&self) -> &[Duration] {
-        &self.durations
-    }
-
-    fn replied_at_once(&self) -> bool {
-        self.replied_at_once
     }
 
     async fn kill_script(&mut self) -> Result<bool, Reply> {

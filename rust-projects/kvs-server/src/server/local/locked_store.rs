@@ -77,11 +77,8 @@ impl<'a> LockedStore<'a> {
         let mut state = lock(&store.state);
         state.pending.get_mut().clear();
 
-        let settings = store.host.clients.settings();
-        store.local.set_keyspace_events(settings.keyspace_events());
-        store.local.limit_memory(settings.memory_limit());
-
-        let budget = store.current_budget();
+        let settings = store.host.clients.settings().data();
+        let budget = settings.apply(&store.local, store.budget);
         Self {
             store,
             state,

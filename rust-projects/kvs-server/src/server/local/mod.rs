@@ -219,7 +219,7 @@ impl Store {
     /// Returns the budget of a request with the current settings.
     fn current_budget(&self) -> Budget {
         Budget {
-            scripts: self.host.clients.settings().script_limits(),
+            scripts: self.host.clients.settings().data().scripts,
             ..self.budget
         }
     }

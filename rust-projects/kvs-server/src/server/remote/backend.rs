@@ -8,7 +8,7 @@ use bytes::Bytes;
 use commands::{Command, Database};
 use executor::{Budget, Request};
 use resp::Reply;
-use resp_server::{Backend, Refusal, ServerInfo, Session};
+use resp_server::{Backend, Executed, Refusal, ServerInfo, Session};
 use tokio::time::{Instant, sleep};
 
 use super::Store;
@@ -37,7 +37,8 @@ impl Backend for RemoteBackend {
         &self.store.budget
     }
 
-    async fn submit(&mut self, requests: &[Request], replies: &mut Vec<Reply>) {
+    async fn submit(&mut self, requests: &[Request], executed: &mut Executed) {
+        let replies = &mut executed.replies;
         match self.run(requests).await {
             JobOutcome::Replies(job_replies) => replies.extend(job_replies),
             JobOutcome::Published(job_replies, delivery) => {

@@ -62,8 +62,8 @@ pub(super) fn execute(
     killed: &mut BTreeSet<Position>,
 ) -> Result<Attempt> {
     store.metrics.attempts.inc();
-    let events = store.clients.settings().keyspace_events();
-    store.local.set_keyspace_events(events);
+    let settings = store.clients.settings().data();
+    let budget = settings.apply(&store.local, store.budget);
 
     let requests = jobs.iter().copied().flatten();
     let declared = requests.flat_map(|request| request.script_keys().chain(request.keys()));
@@ -71,6 +71,7 @@ pub(super) fn execute(
     let mut transaction = Transaction {
         store,
         view,
+        budget,
         jobs,
         killed,
         reader,
@@ -131,6 +132,7 @@ struct Totals {
 struct Transaction<'a, 'view> {
     store: &'a Store,
     view: &'a View,
+    budget: Budget,
     jobs: &'a [&'a [Request]],
     killed: &'a mut BTreeSet<Position>,
     reader: &'a TransactionReader<'view>,
@@ -340,10 +342,7 @@ impl Transaction<'_, '_> {
         }
 
         let store = self.store;
-        let mut budget = Budget {
-            scripts: store.clients.settings().script_limits(),
-            ..store.budget
-        };
+        let mut budget = self.budget;
         if guessing == Guessing::MembersAndKeys {
             budget.scripts.time = budget.scripts.time.min(GUESSING_TIME);
         }

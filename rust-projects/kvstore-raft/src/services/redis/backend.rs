@@ -11,7 +11,9 @@ use executor::{Access, Budget, Request};
 use raft::Refused;
 use redis_replica::Answer;
 use resp::Reply;
-use resp_server::{Backend, Client, Clients, ServerInfo, Session, Topology, size_parameters};
+use resp_server::{
+    Backend, Client, Clients, Executed, ServerInfo, Session, Topology, size_parameters,
+};
 
 use super::attest::Attester;
 use super::contact::can_read;
@@ -105,7 +107,8 @@ impl Backend for NodeBackend {
         &self.budget
     }
 
-    async fn submit(&mut self, requests: &[Request], replies: &mut Vec<Reply>) {
+    async fn submit(&mut self, requests: &[Request], executed: &mut Executed) {
+        let replies = &mut executed.replies;
         let kind = consistency(&requests[0]);
         let mut bytes = 0;
         let belongs = |request: &&Request| {

@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use commands::eviction::MemoryLimit;
-use commands::{Host, KeyspaceEvents, LocalState, ScriptLimits};
-use executor::{Budget, Executor, FollowUp, Readers, Request, RunningScripts, View};
+use commands::{Host, LocalState};
+use executor::{Budget, DataSettings, Executor, FollowUp, Readers, Request, RunningScripts, View};
 use raft::{Refused, Time};
 use replica::{
     Actions, Client, Event, Job, JobResult, Now, PeerMessage, Replica, StateMachineError,
@@ -80,15 +79,8 @@ impl std::fmt::Debug for Task {
 /// [work](Self::take_work).
 pub struct RedisReplica {
     replica: Replica,
-    /// The limit on the size of the data. That of the leader applies to the whole cluster.
-    pub memory_limit: Option<MemoryLimit>,
-    /// The keyspace notifications that this server publishes as the leader.
-    pub keyspace_events: KeyspaceEvents,
-    /// The limits on the scripts that this server runs.
-    pub script_limits: ScriptLimits,
-    /// While this is true, no long read begins, for example because earlier replies fill the
-    /// memory.
-    pub pauses_long_reads: bool,
+    settings: DataSettings,
+    pauses_long_reads: bool,
     budget: Budget,
     running_scripts: RunningScripts,
     readers: Arc<Readers>,
@@ -145,9 +137,10 @@ impl RedisReplica {
         Ok(Self {
             local: load_local_state(&replica, memory)?,
             replica,
-            memory_limit: None,
-            keyspace_events: KeyspaceEvents::default(),
-            script_limits: budget.scripts,
+            settings: DataSettings {
+                scripts: budget.scripts,
+                ..DataSettings::default()
+            },
             readers: Arc::new(Readers::new(read_threads, &running_scripts)),
             running_scripts,
             pauses_long_reads: false,
@@ -173,6 +166,18 @@ impl RedisReplica {
     #[must_use]
     pub fn max_tasks(&self) -> usize {
         self.batched_reads.max_tasks + self.long_reads.max_tasks + 1
+    }
+
+    /// Changes the settings for the following requests. The leader's memory limit and keyspace
+    /// notifications apply to the whole cluster.
+    pub fn configure(&mut self, settings: DataSettings) {
+        self.settings = settings;
+    }
+
+    /// While `is_paused` is true, no long read begins, for example because earlier replies fill the
+    /// memory.
+    pub fn pause_long_reads(&mut self, is_paused: bool) {
+        self.pauses_long_reads = is_paused;
     }
 
     /// Calls [`LocalState::set_host`]. A snapshot replaces the state, so repeat it before requests
@@ -201,7 +206,7 @@ impl RedisReplica {
         {
             self.local = load_local_state(&self.replica, self.local.memory())?;
         }
-        self.local.limit_memory(self.memory_limit);
+        self.local.limit_memory(self.settings.memory_limit);
         self.local
             .record(std::mem::take(&mut actions.learned).ops());
         // A leader has recorded its own changes when it computed them.
@@ -352,8 +357,7 @@ impl RedisReplica {
             Executor::new(Arc::clone(&self.local), self.epoch, self.budget.clock)
                 .listed_in(self.running_scripts.clone())
         });
-        self.local.limit_memory(self.memory_limit);
-        self.local.set_keyspace_events(self.keyspace_events);
+        let budget = self.settings.apply(&self.local, write_budget(self.budget));
 
         let is_long = std::mem::take(&mut self.is_next_job_long) || job.requests().any(can_be_slow);
         let long_requests = if self.has_job_task {
@@ -366,10 +370,7 @@ impl RedisReplica {
         let mut writer = Writer {
             executor,
             local: Arc::clone(&self.local),
-            budget: Budget {
-                scripts: self.script_limits,
-                ..write_budget(self.budget)
-            },
+            budget,
             long_requests,
             has_postponed: false,
             began: (self.budget.clock)(),
@@ -442,7 +443,7 @@ impl RedisReplica {
 
     fn read_budget(&self) -> Budget {
         Budget {
-            scripts: self.script_limits,
+            scripts: self.settings.scripts,
             ..self.budget
         }
     }

@@ -152,6 +152,9 @@ impl Replica {
     /// # Errors
     /// After a [`StateMachineError`], this server must stop. No action of this step was or will be
     /// carried out.
+    ///
+    /// # Panics
+    /// Only if a bug has broken an invariant. No message of a peer causes a panic.
     pub fn step(&mut self, now: Now, event: Event) -> Result<Actions, StateMachineError> {
         let time = self.server.now.time.max(now.time);
         self.server.now = Now { time, ..now };
@@ -165,6 +168,13 @@ impl Replica {
         self.apply_committed()?;
         self.keep_deadlines()?;
         self.report_registry();
+
+        let server = &self.server;
+        assert_eq!(
+            server.machine.applied().index + server.to_apply.len() as u64,
+            server.core.applied(),
+            "each entry that the core has released is applied or waiting"
+        );
         Ok(std::mem::take(&mut self.server.actions))
     }
 

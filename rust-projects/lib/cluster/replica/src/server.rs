@@ -332,6 +332,7 @@ impl Server {
             return;
         };
 
+        assert!(write.number > before.number, "writes are merged in order");
         before.number = write.number;
         before.hard_state = write.hard_state.or(before.hard_state);
         if write.snapshot.is_some() {
@@ -361,6 +362,11 @@ impl Server {
         let staged = self.staged.take();
         let staged = staged.filter(|staged| staged.last() == meta.last);
         let staged = staged.ok_or(StreamError::WrongState)?;
+
+        assert!(
+            meta.last.index > self.machine.applied().index,
+            "a snapshot never replaces a newer state"
+        );
 
         // The old snapshot is older than the new one, and would keep the replaced engine in memory.
         self.snapshot = None;

@@ -39,6 +39,7 @@ mod readers;
 mod request;
 mod scripting;
 mod serial;
+mod settings;
 mod watch;
 mod workers;
 
@@ -54,4 +55,5 @@ pub use readers::{FollowUp, Readers};
 pub use request::{Access, Body, Call, Request};
 pub use scripting::{Interpreter, NOT_BUSY, RunningScripts, stored_libraries};
 pub use serial::{EXPIRY_INTERVAL, Executor, MAX_WAIT};
+pub use settings::DataSettings;
 pub use watch::{Version, Watch, Watcher};

@@ -28,7 +28,7 @@ pub trait Backend: Clone + Send + 'static {
     fn budget(&self) -> &Budget;
 
     /// Executes the first of `requests` and any number of the following ones, in order. Commits
-    /// their effects, and appends one reply for each of them to the empty `replies`. The handler
+    /// their effects, and appends one reply for each of them to the empty `executed`. The handler
     /// submits the other requests again, so stop when the replies become large.
     ///
     /// Each server that has the data must [report](crate::Clients::report_changes) the
@@ -38,7 +38,7 @@ pub trait Backend: Clone + Send + 'static {
     fn submit(
         &mut self,
         requests: &[Request],
-        replies: &mut Vec<Reply>,
+        executed: &mut Executed,
     ) -> impl Future<Output = ()> + Send;
 
     /// Executes a blocking command without waiting for its commit, so that the next commands of a
@@ -52,17 +52,6 @@ pub trait Backend: Clone + Send + 'static {
     /// Commits the requests of [`Backend::try_serve`]. The error replaces each of their replies.
     fn commit(&mut self) -> impl Future<Output = Result<(), Reply>> + Send {
         async { Ok(()) }
-    }
-
-    /// Returns the execution time of each request of the last [`Backend::submit`], for SLOWLOG. If
-    /// the list is empty, the whole call counts as the time of its first request.
-    fn durations(&self) -> &[Duration] {
-        &[]
-    }
-
-    /// Returns true if the last [`Backend::submit`] did not wait for a commit or another server.
-    fn replied_at_once(&self) -> bool {
-        false
     }
 
     /// Kills the running script, without waiting for the requests of other clients. Returns false
@@ -92,10 +81,31 @@ pub trait Backend: Clone + Send + 'static {
     }
 }
 
+/// The result of [`Backend::submit`]. A connection reuses it, to save allocations.
+#[derive(Debug, Default)]
+pub struct Executed {
+    /// One reply for each request that was executed.
+    pub replies: Vec<Reply>,
+    /// The execution time of each of these requests, for SLOWLOG. If the list is empty, the whole
+    /// call counts as the time of its first request.
+    pub durations: Vec<Duration>,
+    /// True if the call did not wait for a commit or another server.
+    pub was_immediate: bool,
+}
+
+impl Executed {
+    pub(crate) fn clear(&mut self) {
+        self.replies.clear();
+        self.durations.clear();
+        self.was_immediate = false;
+    }
+}
+
 pub(crate) async fn submit_one(backend: &mut impl Backend, request: Request) -> Reply {
-    let mut replies = Vec::new();
-    backend.submit(&[request], &mut replies).await;
-    replies.pop().expect("a backend answers the first request")
+    let mut executed = Executed::default();
+    backend.submit(&[request], &mut executed).await;
+    let reply = executed.replies.pop();
+    reply.expect("a backend answers the first request")
 }
 
 /// The reasons why a backend has no result for a request. The texts are the error replies.

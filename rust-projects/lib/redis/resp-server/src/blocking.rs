@@ -186,8 +186,9 @@ async fn submit_batch(
     for (_, slot) in &followers {
         requests.push(slot.retry.clone().expect("a claimed client is waiting"));
     }
-    let mut replies = Vec::new();
-    backend.submit(&requests, &mut replies).await;
+    let mut executed = crate::Executed::default();
+    backend.submit(&requests, &mut executed).await;
+    let mut replies = executed.replies;
 
     let served = replies.iter().all(ends_wait).then_some(replies.len());
     let own_reply = replies.remove(0);

@@ -1,10 +1,5 @@
 //! One client connection: executes the requests that have arrived, sends the replies, and waits for
 //! more requests.
-//!
-//! When the server stops, each executed request still gets its reply, so a client can resend the
-//! others. Many clients never resend a request, but check a pooled connection before they use it.
-//! So a connection closes when no request is likely to be under way: together with the reply that
-//! ends an exchange, or after a silence.
 
 use std::future::poll_fn;
 use std::io;
@@ -15,17 +10,19 @@ use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
 use bytes::{BufMut, BytesMut};
+use commands::CommandId;
 use resp::{Protocol, ProtocolError};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time;
 
 use crate::clients::{MEMORY_UNIT_BYTES, Overdraft};
+use crate::drain::{self, Decision, Drain, Exchange};
 use crate::handler::Next;
 use crate::listener::Stream;
 use crate::loading::LoadingHandler;
 use crate::pipeline::Pipeline;
 use crate::requests::{MAX_READ_BYTES, Requests};
-use crate::{Backend, Client, Clients, Memory, lock};
+use crate::{Backend, Client, Memory, lock};
 
 /// Maximum size of the buffers that an idle connection keeps, in bytes.
 const IDLE_BUFFER_BYTES: usize = 4 << 10;
@@ -40,12 +37,6 @@ const BUSY_BUFFER_BYTES: usize = 2 << 20;
 /// Number of bytes, received and sent, at which the server closes a connection that has not
 /// authenticated. This bounds its work, its memory and its guesses.
 const UNAUTHENTICATED_BYTES: usize = 32 << 10;
-/// Silence after which a stopping server closes a connection.
-const STOP_SILENCE: Duration = Duration::from_millis(500);
-/// Time for which a stopping server holds back its last reply, in case the pipeline goes on.
-const STOP_PIPELINE_GAP: Duration = Duration::from_millis(50);
-/// Time after which a stopping server no longer waits for the end of an exchange.
-const STOP_GRACE: Duration = Duration::from_secs(2);
 
 pub(crate) struct Connection<'a, B: Backend> {
     stream: Box<dyn Stream>,
@@ -56,8 +47,7 @@ pub(crate) struct Connection<'a, B: Backend> {
     read_size: ReadSize,
     /// Number of bytes received and sent before the client has authenticated.
     restricted_bytes: usize,
-    /// True once [`STOP_SILENCE`] has passed.
-    has_gone_silent: bool,
+    drain: Drain,
     overdraft: Option<Overdraft>,
     /// The purpose under which the received requests count.
     request_memory: Memory,
@@ -83,7 +73,7 @@ impl<'a, B: Backend> Connection<'a, B> {
             output: Vec::new(),
             read_size: ReadSize(IDLE_BUFFER_BYTES),
             restricted_bytes: 0,
-            has_gone_silent: false,
+            drain: Drain::default(),
             overdraft: None,
             request_memory: Memory::Requests,
         }
@@ -97,17 +87,15 @@ impl<'a, B: Backend> Connection<'a, B> {
     }
 
     async fn serve(&mut self) -> io::Result<()> {
-        let clients = &*self.client.clients;
-        let mut silence = pin!(silence_after_stop(clients, Instant::now()));
+        let stop = &self.client.clients.stopping;
+        let mut silence = pin!(drain::silence(stop, Instant::now()));
 
         loop {
             self.report_memory();
             self.client.wait_for_memory().await;
-
-            // A client that sends requests without a pause must not keep the server from stopping.
-            let is_overdue = |began: &Instant| began.elapsed() > STOP_GRACE;
-            let is_last_pass =
-                self.has_gone_silent || clients.stopping.get().is_some_and(is_overdue);
+            if let Some(stopped) = stop.get() {
+                self.drain.begin_pass(stopped.elapsed());
+            }
 
             let was_restricted = self.requests.is_restricted;
             let mut next = self
@@ -121,14 +109,8 @@ impl<'a, B: Backend> Connection<'a, B> {
             if next == Next::Read {
                 next = self.finish_requests();
             }
-            if clients.stopping.initialized() && (is_last_pass || self.ends_exchange(next)) {
-                if !is_last_pass && Box::pin(self.pipeline_continues()).await? {
-                    next = Next::Again;
-                } else {
-                    // The client must see the end of the stream before it can send another request.
-                    self.stream.cork();
-                    next = Next::Close;
-                }
+            if let Some(stopped) = stop.get() {
+                next = Box::pin(self.continue_drain(stopped.elapsed(), next)).await?;
             }
             if self.requests.is_restricted {
                 self.restricted_bytes += self.output.len();
@@ -148,8 +130,8 @@ impl<'a, B: Backend> Connection<'a, B> {
             if next == Next::Read && self.requests.input.len() > received {
                 next = Next::Again;
             }
-            if clients.stopping.initialized() {
-                silence.set(silence_after_stop(clients, Instant::now()));
+            if stop.initialized() {
+                silence.set(drain::silence(stop, Instant::now()));
             }
 
             match next {
@@ -164,31 +146,36 @@ impl<'a, B: Backend> Connection<'a, B> {
         }
     }
 
-    /// Returns true if the output answers all that the client has begun: no request, pipeline or
-    /// transaction is incomplete.
-    fn ends_exchange(&self, next: Next) -> bool {
-        let Requests { parser, input, .. } = &self.requests;
-        let is_busy = |pipeline: &Pipeline<B>| !pipeline.is_empty() || pipeline.expects_more();
-
-        next == Next::Read
-            && !self.output.is_empty()
-            && parser.is_between_requests(input)
-            && !self.handler.pipeline().is_some_and(is_busy)
-    }
-
-    /// Returns true if the client sends more without waiting for its replies. Libraries such as
-    /// redis-rb write a pipeline one command at a time, and do not resend it after its first reply.
-    async fn pipeline_continues(&mut self) -> io::Result<bool> {
-        // A multiplexed connection may never pause. It still needs time to end an exchange.
-        let stopping = self.client.clients.stopping.get();
-        if stopping.is_some_and(|began| began.elapsed() > STOP_GRACE / 2) {
-            return Ok(false);
+    /// Carries out the decision of the drain. Returns the action that replaces `next`.
+    async fn continue_drain(&mut self, since_stop: Duration, next: Next) -> io::Result<Next> {
+        match self.drain.decide(since_stop, self.exchange(next)) {
+            Decision::GoOn => return Ok(next),
+            Decision::WaitForMore(gap) => {
+                let receive = poll_fn(|context| self.poll_receive(context));
+                if time::timeout(gap, receive).await.unwrap_or(Ok(0))? > 0 {
+                    return Ok(Next::Again);
+                }
+            }
+            Decision::Close => {}
         }
 
-        let receive = poll_fn(|context| self.poll_receive(context));
-        match time::timeout(STOP_PIPELINE_GAP, receive).await {
-            Ok(received) => Ok(received? > 0),
-            Err(_) => Ok(false),
+        // The client must see the end of the stream before it can send another request.
+        self.stream.cork();
+        Ok(Next::Close)
+    }
+
+    fn exchange(&self, next: Next) -> Exchange {
+        let Requests { parser, input, .. } = &self.requests;
+        let pipeline = self.handler.pipeline();
+        let last_command = pipeline.and_then(|it| it.session.last_command());
+
+        Exchange {
+            has_replies: !self.output.is_empty(),
+            has_unanswered: next != Next::Read
+                || !parser.is_between_requests(input)
+                || pipeline.is_some_and(|it| !it.is_empty()),
+            is_in_transaction: pipeline.is_some_and(Pipeline::is_in_transaction),
+            last_command: last_command.map(CommandId::name),
         }
     }
 
@@ -277,7 +264,7 @@ impl<'a, B: Backend> Connection<'a, B> {
             _ = silence => {
                 // Another client's batch may have taken an element for a blocked one, which
                 // therefore needs a last pass.
-                self.has_gone_silent = true;
+                self.drain.notice_silence();
                 return Ok(self.is_blocked());
             }
             () = monitor.line_added.notified(), if monitor.is_on() => return Ok(true),
@@ -419,12 +406,6 @@ impl<'a, B: Backend> Connection<'a, B> {
         let _ = time::timeout(LINGER_TIMEOUT, discard).await;
         Ok(())
     }
-}
-
-/// Waits until [`STOP_SILENCE`] has passed since both `last_active` and the server's stop.
-async fn silence_after_stop(clients: &Clients, last_active: Instant) {
-    let stopped = *clients.stopping.wait().await;
-    time::sleep_until((stopped.max(last_active) + STOP_SILENCE).into()).await;
 }
 
 /// The event that ended a wait for the client.

@@ -12,7 +12,7 @@ use commands::keyspace::{KEY_OVERHEAD_BYTES, KeyCount, Summary, VALUE_OVERHEAD_B
 use commands::{REDIS_VERSION, lookups};
 use storage::pool::Part;
 
-use crate::process::{Usage, operating_system, system_memory_bytes};
+use crate::runtime::process::{Usage, operating_system, system_memory_bytes};
 use crate::settings::Setting;
 use crate::state::SubscriptionKind;
 use crate::stats::CommandUsage;
@@ -191,7 +191,7 @@ impl Clients {
     pub fn info<'a>(&self, requested: &'a [String]) -> Info<'a> {
         let mut info = Info {
             requested,
-            memory_limit: self.settings().memory_limit(),
+            memory_limit: self.settings().data().memory_limit,
             ..Info::default()
         };
 

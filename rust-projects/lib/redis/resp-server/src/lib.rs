@@ -34,8 +34,9 @@
 //!     backend      executes all other commands with the crate `executor`, and commits them
 //! ```
 //!
-//! The modules form five layers. Each layer depends only on those listed before it, and on
-//! utilities such as `config`, `stats` and `tls`.
+//! The module `runtime` is not about RESP: it has what both servers need as processes, such as the
+//! memory budget, TLS and HTTP. The other modules form five layers. Each layer depends only on
+//! those listed before it, and on utilities such as `runtime`, `config` and `stats`.
 //!
 //! 1. `state` holds the plain data of one connection, the [`Session`].
 //! 2. `clients` is the shared registry of connections. Its submodules implement the tables that it
@@ -44,32 +45,23 @@
 //! 3. `session`, `info` and `script_host` handle the commands that need no backend.
 //! 4. `backend` is the interface to the data; `records`, `coordination` and `blocking` build on it.
 //! 5. `pipeline`, `handler`, `loading`, `connection` and `server` drive the requests, as shown
-//!    above.
+//!    above. `drain` decides when a stopping server closes a connection.
 
-mod allocator;
 mod backend;
 mod blocking;
 mod clients;
 mod config;
-pub mod connect;
 mod connection;
 mod coordination;
+mod drain;
 mod handler;
-pub mod http;
 mod info;
 mod listener;
 mod loading;
-mod log;
-mod log_limit;
-mod memory_budget;
-mod open_files;
 mod pipeline;
-mod process;
-pub mod prometheus;
 mod records;
-mod reloading;
 mod requests;
-mod resident_memory;
+mod runtime;
 mod script_host;
 mod server;
 mod session;
@@ -78,24 +70,24 @@ mod state;
 mod stats;
 #[cfg(test)]
 mod tests;
-pub mod tls;
 
 use std::str::FromStr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-pub use allocator::Allocator;
-pub use backend::{Backend, Refusal};
+pub use backend::{Backend, Executed, Refusal};
 pub use clients::{CensusReport, Client, Clients, Memory, Waiters};
 pub use config::{ClientOptions, DEFAULT_ADDR};
 pub use coordination::follow_records;
 pub use info::{Info, size_parameters};
 pub use listener::{Address, bind};
-pub use log::LogThread;
-pub use memory_budget::{Deployment, MemoryBudget};
-pub use open_files::{OpenFileLimitError, raise_open_file_limit};
-pub use process::{ignore_hangup, stop_signal};
-pub use reloading::Reloading;
-pub use resident_memory::watch_resident_memory;
+pub use runtime::allocator::Allocator;
+pub use runtime::log::LogThread;
+pub use runtime::memory_budget::{Deployment, MemoryBudget};
+pub use runtime::open_files::{OpenFileLimitError, raise_open_file_limit};
+pub use runtime::process::{ignore_hangup, stop_signal};
+pub use runtime::reloading::Reloading;
+pub use runtime::resident_memory::watch_resident_memory;
+pub use runtime::{connect, http, prometheus, tls};
 pub use server::{Server, StartError};
 pub use session::{Endpoint, ServerInfo, Topology};
 pub use settings::Settings;

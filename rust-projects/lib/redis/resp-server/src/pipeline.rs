@@ -21,7 +21,7 @@ use storage::MemoryEngine;
 
 use crate::blocking::Blocked;
 use crate::session::Admitted;
-use crate::{Backend, Client, Memory, Session};
+use crate::{Backend, Client, Executed, Memory, Session};
 
 /// Maximum number of commands without a reply.
 const MAX_STEPS: usize = 1024;
@@ -41,8 +41,8 @@ pub(crate) struct Pipeline<B: Backend> {
     steps: VecDeque<(Step, Option<Protocol>)>,
     /// One request for each [`Step::Submit`].
     requests: Vec<Request>,
-    /// An empty list for the backend, kept to save allocations.
-    replies: Vec<Reply>,
+    /// Empty lists for the backend, kept to save allocations.
+    executed: Executed,
     /// Memory of the transactions and the blocking commands. Other requests are parts of the read
     /// buffer.
     copied_bytes: usize,
@@ -80,7 +80,7 @@ impl<B: Backend> Pipeline<B> {
             client,
             steps: VecDeque::new(),
             requests: Vec::new(),
-            replies: Vec::new(),
+            executed: Executed::default(),
             copied_bytes: 0,
             watched: Watched::default(),
             run: Vec::new(),
@@ -95,17 +95,9 @@ impl<B: Backend> Pipeline<B> {
         self.steps.is_empty()
     }
 
-    /// Returns true if the client will probably send more before it returns the connection to its
-    /// pool: it is in a transaction, or has only prepared or checked the connection.
-    pub(crate) fn expects_more(&self) -> bool {
-        const PREPARATIONS: [&str; 8] = [
-            "AUTH", "CLIENT", "HELLO", "INFO", "PING", "ROLE", "SCRIPT", "SELECT",
-        ];
-        let is_preparation = |id: CommandId| PREPARATIONS.contains(&id.name());
-
-        self.session.transaction.is_some()
-            || !self.watched.keys.is_empty()
-            || self.session.last_command.is_some_and(is_preparation)
+    /// Returns true after MULTI or WATCH, until the transaction ends.
+    pub(crate) fn is_in_transaction(&self) -> bool {
+        self.session.transaction.is_some() || !self.watched.keys.is_empty()
     }
 
     /// Returns true if requests wait for the backend.
@@ -219,12 +211,12 @@ impl<B: Backend> Pipeline<B> {
             Box::pin(self.advance_blocked()).await;
         }
 
-        let mut replies = std::mem::take(&mut self.replies);
+        let mut executed = std::mem::take(&mut self.executed);
         if !self.requests.is_empty() {
             self.report_memory();
             let began = coarse_time();
-            self.backend.submit(&self.requests, &mut replies).await;
-            self.record_durations(replies.len(), coarse_time() - began);
+            self.backend.submit(&self.requests, &mut executed).await;
+            self.record_durations(&executed, coarse_time() - began);
         }
         if self.needs_commit {
             Box::pin(self.commit()).await;
@@ -232,6 +224,7 @@ impl<B: Backend> Pipeline<B> {
 
         // Send the replies in order, up to the first command that has none yet.
         let mut requests = std::mem::take(&mut self.requests);
+        let replies = &mut executed.replies;
         let mut answered = 0;
         let is_known = |step: &Step, has_reply| match step {
             Step::Submit => has_reply,
@@ -276,15 +269,16 @@ impl<B: Backend> Pipeline<B> {
         }
 
         requests.drain(..answered);
-        replies.clear();
+        let was_immediate = executed.was_immediate;
+        executed.clear();
         self.requests = requests;
-        self.replies = replies;
+        self.executed = executed;
         self.shrink_if_idle();
         self.report_memory();
 
         // With this pause, a client with many pipelined connections is woken once for many replies.
         // It comes last, so that the next connection reuses the freed memory while that is cached.
-        if answered > 1 && self.backend.replied_at_once() {
+        if answered > 1 && was_immediate {
             tokio::task::yield_now().await;
         }
     }
@@ -294,7 +288,8 @@ impl<B: Backend> Pipeline<B> {
             self.copied_bytes = 0;
             self.steps.shrink_to(IDLE_STEPS);
             self.requests.shrink_to(IDLE_STEPS);
-            self.replies.shrink_to(IDLE_STEPS);
+            self.executed.replies.shrink_to(IDLE_STEPS);
+            self.executed.durations.shrink_to(IDLE_STEPS);
         }
     }
 
@@ -494,11 +489,11 @@ impl<B: Backend> Pipeline<B> {
         self.client.set_memory(Memory::Session, bytes);
     }
 
-    /// Records the time of the first `count` requests, which took `total` together.
-    fn record_durations(&self, count: usize, total: Duration) {
+    /// Records the time of the `executed` requests, which took `total` together.
+    fn record_durations(&self, executed: &Executed, total: Duration) {
         static EXEC: [Bytes; 1] = [Bytes::from_static(b"EXEC")];
-        let (durations, others) = match self.backend.durations() {
-            [] => (&[total][..], count.saturating_sub(1)),
+        let (durations, others) = match &executed.durations[..] {
+            [] => (&[total][..], executed.replies.len().saturating_sub(1)),
             each => (each, 0),
         };
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use commands::eviction::{MemoryLimit, Policy, Size};
 use commands::{KeyspaceEvents, ScriptLimits};
+use executor::DataSettings;
 use resp::Reply;
 use storage::pool::MemoryPool;
 
@@ -201,91 +202,50 @@ impl Settings {
         }
     }
 
-    /// Returns the limits on the data, or `None` if the backend cannot enforce them.
+    /// Returns the current settings about the data.
     #[inline]
-    pub fn memory_limit(&self) -> Option<MemoryLimit> {
-        self.data_limit(
-            self.get(Setting::MaxMemory),
-            self.get(Setting::MaxDataSize),
-            self.get(Setting::MaxMemoryPolicy),
-        )
+    pub fn data(&self) -> DataSettings {
+        self.data_settings(|setting| self.get(setting))
     }
 
-    /// Returns the memory limit of a cluster. `read` returns the
-    /// [stored](commands::stored_settings) value of a setting. The leader must not use
-    /// [`Settings::memory_limit`], which can be a second old.
+    /// Returns the settings about the data of a cluster, and adapts the memory pool to them. A
+    /// node's Raft thread must not use [`Settings::data`], which can be a second old.
     ///
-    /// # Errors
-    /// The error of `read`.
-    pub fn stored_memory_limit<E>(
-        &self,
-        read: impl Fn(&[u8]) -> Result<Option<Bytes>, E>,
-    ) -> Result<Option<MemoryLimit>, E> {
-        let value = |setting: Setting| {
-            Ok(self.with_stored(setting, read(setting.name().as_bytes())?.as_deref()))
-        };
-        let max_memory = value(Setting::MaxMemory)?;
-        let max_data_size = value(Setting::MaxDataSize)?;
-        let policy = value(Setting::MaxMemoryPolicy)?;
-
-        self.resize_memory(max_memory);
-        Ok(self.data_limit(max_memory, max_data_size, policy))
+    /// `read` returns the [stored](commands::stored_settings) value of a setting. If it fails, the
+    /// last known value counts.
+    pub fn stored_data<E>(&self, read: impl Fn(&[u8]) -> Result<Option<Bytes>, E>) -> DataSettings {
+        self.data_settings(|setting| {
+            let value = match read(setting.name().as_bytes()) {
+                Ok(stored) => self.with_stored(setting, stored.as_deref()),
+                Err(_) => self.get(setting),
+            };
+            if setting == Setting::MaxMemory {
+                self.resize_memory(value);
+            }
+            value
+        })
     }
 
     #[inline]
-    fn data_limit(&self, max_memory: i64, max_data_size: i64, policy: i64) -> Option<MemoryLimit> {
-        let budget = MemoryBudget::new(max_memory.cast_unsigned());
-        let max = Size {
-            memory: budget.key_bytes(self.deployment()),
-            data: match max_data_size.cast_unsigned() {
-                0 => u64::MAX,
-                bytes => bytes,
+    fn data_settings(&self, value: impl Fn(Setting) -> i64) -> DataSettings {
+        let budget = MemoryBudget::new(value(Setting::MaxMemory).cast_unsigned());
+        let memory_limit = MemoryLimit {
+            max: Size {
+                memory: budget.key_bytes(self.deployment()),
+                data: match value(Setting::MaxDataSize).cast_unsigned() {
+                    0 => u64::MAX,
+                    bytes => bytes,
+                },
             },
-        };
-        self.can_evict.load(Relaxed).then_some(MemoryLimit {
-            max,
             budget_bytes: budget.bytes,
-            policy: Policy::ALL[policy as usize],
-        })
-    }
+            policy: Policy::ALL[value(Setting::MaxMemoryPolicy) as usize],
+        };
 
-    /// Returns the keyspace notifications that the server publishes.
-    #[inline]
-    pub fn keyspace_events(&self) -> KeyspaceEvents {
-        KeyspaceEvents(self.get(Setting::KeyspaceEvents) as u16)
-    }
-
-    /// Works like [`Settings::stored_memory_limit`], for the keyspace notifications.
-    ///
-    /// # Errors
-    /// The error of `read`.
-    pub fn stored_keyspace_events<E>(
-        &self,
-        read: impl Fn(&[u8]) -> Result<Option<Bytes>, E>,
-    ) -> Result<KeyspaceEvents, E> {
-        let setting = Setting::KeyspaceEvents;
-        let stored = read(setting.name().as_bytes())?;
-        Ok(KeyspaceEvents(
-            self.with_stored(setting, stored.as_deref()) as u16
-        ))
-    }
-
-    /// Returns the limits on scripts.
-    #[inline]
-    pub fn script_limits(&self) -> ScriptLimits {
-        script_limits(|setting| self.get(setting))
-    }
-
-    /// Works like [`Settings::stored_memory_limit`], for the limits on scripts. If `read` fails,
-    /// the last known value counts.
-    pub fn stored_script_limits<E>(
-        &self,
-        read: impl Fn(&[u8]) -> Result<Option<Bytes>, E>,
-    ) -> ScriptLimits {
-        script_limits(|setting| match read(setting.name().as_bytes()) {
-            Ok(stored) => self.with_stored(setting, stored.as_deref()),
-            Err(_) => self.get(setting),
-        })
+        DataSettings {
+            memory_limit: self.can_evict.load(Relaxed).then_some(memory_limit),
+            keyspace_events: KeyspaceEvents(value(Setting::KeyspaceEvents) as u16),
+            scripts: script_limits(value),
+        }
     }
 
     /// Turns off the limit on the data, and lets CONFIG SET refuse eviction, because the backend

@@ -13,8 +13,8 @@ use storage::kvs;
 use storage::pool::{MemoryPool, Part};
 
 use crate::http::{Disk, Load};
-use crate::process::Usage;
 use crate::prometheus::{Counter, Page};
+use crate::runtime::process::Usage;
 use crate::{lock, tls};
 
 /// Number of days before the expiry of a certificate from which the server warns.

@@ -267,7 +267,7 @@ fn long_reads_run_as_tasks_and_are_answered_in_parts() {
 fn long_read_that_has_waited_too_long_is_refused() {
     let mut cluster = Cluster::with_members(1, 1..=1, |_| {});
     cluster.write(1, "SETRANGE large 2000000 x");
-    cluster.server(1).pauses_long_reads = true;
+    cluster.server(1).pause_long_reads(true);
     let read = cluster.read(1, "GET large");
     cluster.advance_ms(6000);
     assert_eq!(cluster.answer(read), BUSY);

@@ -513,7 +513,10 @@ fn backup_restores_into_a_new_single_node_cluster() {
 fn with_memory_limit(policy: Policy) -> Cluster {
     let mut cluster = founded_by(3);
     for server in cluster.servers.values_mut() {
-        server.memory_limit = Some(MemoryLimit::new(210, policy));
+        server.configure(executor::DataSettings {
+            memory_limit: Some(MemoryLimit::new(210, policy)),
+            ..Default::default()
+        });
     }
     cluster
 }

@@ -277,6 +277,18 @@ impl Executed {
     }
 
     fn push(&mut self, body: Body, now: StoreTime) {
+        let logged = &self.pending.state;
+        assert!(
+            now.steady_ms >= logged.time.steady_ms,
+            "the time in the log never goes back"
+        );
+        assert!(
+            !body
+                .origin()
+                .is_some_and(|id| logged.sessions.contains(&id)),
+            "a request is executed at most once"
+        );
+
         let record = Record {
             stamp_ms: now.steady_ms,
             body,

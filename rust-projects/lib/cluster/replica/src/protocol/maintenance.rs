@@ -86,6 +86,11 @@ impl Maintenance {
             return Ok(());
         };
 
+        assert!(
+            last.index <= self.flushed.min(server.machine.applied().index),
+            "an entry leaves the log only when its changes are durable in the engine"
+        );
+
         let configuration = server.core.configuration_at(last.index).clone();
         server.drive(Input::Compact(last.index))?;
 

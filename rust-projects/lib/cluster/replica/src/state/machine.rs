@@ -184,6 +184,12 @@ impl StateMachine {
         let batch = &mut applied.batch;
 
         for entry in entries {
+            assert_eq!(
+                entry.id.index,
+                self.apply_state.applied.index + 1,
+                "entries are applied in order, each of them once"
+            );
+
             let first_op = batch.len();
             match &entry.payload {
                 Payload::Noop => {}

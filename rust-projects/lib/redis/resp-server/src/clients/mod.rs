@@ -34,7 +34,7 @@ use storage::pool::{Part, Reservation};
 use tokio::sync::{Notify, SetOnce};
 use tokio::task::AbortHandle;
 
-use crate::log_limit::LogLimit;
+use crate::runtime::log_limit::LogLimit;
 use crate::settings::Setting;
 use crate::state::SessionSummary;
 use crate::{ClientOptions, Reloading, Settings, Stats, lock};
@@ -156,7 +156,7 @@ impl Clients {
         stats: Arc<Stats>,
     ) -> Self {
         let settings = Arc::new(settings);
-        crate::resident_memory::follow(&settings);
+        crate::runtime::resident_memory::follow(&settings);
 
         Self {
             memory: settings.memory().reserve(Part::Clients),

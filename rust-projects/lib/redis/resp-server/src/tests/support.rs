@@ -14,7 +14,7 @@ use tokio::runtime::{Builder, Runtime};
 use crate::clients::tests::{connect, without_sockets};
 use crate::pipeline::Pipeline;
 use crate::session::ServerInfo;
-use crate::{Backend, ClientOptions, Clients, Session};
+use crate::{Backend, ClientOptions, Clients, Executed, Session};
 
 /// The runtime of all clients without a socket.
 pub(crate) static RUNTIME: LazyLock<Runtime> =
@@ -132,7 +132,8 @@ impl Backend for TestBackend {
         &self.budget
     }
 
-    async fn submit(&mut self, requests: &[Request], replies: &mut Vec<Reply>) {
+    async fn submit(&mut self, requests: &[Request], executed: &mut Executed) {
+        let replies = &mut executed.replies;
         let commit = {
             let mut store = self.store.lock().unwrap();
             store.batches.push(requests.len());

@@ -411,7 +411,10 @@ fn long_keys_expire_in_steps_that_fit_on_the_disk() {
 #[test]
 fn long_keys_are_evicted_in_steps_that_fit_on_the_disk() {
     let (mut cluster, disk) = with_long_keys(1_000_000);
-    cluster.server(1).memory_limit = Some(MemoryLimit::new(1000, Policy::VolatileTtl));
+    cluster.server(1).configure(executor::DataSettings {
+        memory_limit: Some(MemoryLimit::new(1000, Policy::VolatileTtl)),
+        ..Default::default()
+    });
     assert_long_keys_are_removed_in_steps(&mut cluster, &disk);
 }
 

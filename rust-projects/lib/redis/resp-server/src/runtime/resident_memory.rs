@@ -12,8 +12,9 @@ use std::time::{Duration, Instant};
 
 use storage::pool::{Part, Reservation};
 
-use crate::process::resident_bytes;
-use crate::{Settings, allocator};
+use crate::Settings;
+use crate::runtime::allocator;
+use crate::runtime::process::resident_bytes;
 
 /// Time between two measurements.
 const INTERVAL: Duration = Duration::from_millis(100);

@@ -19,7 +19,7 @@ use std::sync::{Arc, LazyLock};
 use storage::kvs;
 use storage::pool::{Ceilings, MemoryPool};
 
-use crate::process::available_memory_bytes;
+use crate::runtime::process::available_memory_bytes;
 
 const MIB: u64 = 1 << 20;
 const GIB: u64 = 1 << 30;

@@ -1,0 +1,17 @@
+//! What a server's process needs besides RESP: memory, files, signals, the log, TLS and HTTP.
+//!
+//! `kvs-server` and `kvs-node` also use these parts for their other ports and their storage. For
+//! example, the memory budget sizes the Raft log and the engine's index.
+
+pub(crate) mod allocator;
+pub mod connect;
+pub mod http;
+pub(crate) mod log;
+pub(crate) mod log_limit;
+pub(crate) mod memory_budget;
+pub(crate) mod open_files;
+pub(crate) mod process;
+pub mod prometheus;
+pub(crate) mod reloading;
+pub(crate) mod resident_memory;
+pub mod tls;
