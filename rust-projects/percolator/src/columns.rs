@@ -5,21 +5,39 @@ use std::ops::Bound;
 use bytes::Bytes;
 use storage::{Direction, KeyRange, Reader};
 
+use crate::last_changes::{LastChanges, Unchanged};
 use crate::layout::{decode_key, default_key, lock_key, write_key};
 use crate::{Column, Error, Lock, Result, Timestamp, Write, WriteKind};
+
+/// Number of records that a read passes before it uses [`LastChanges`].
+const SHORT_RUN: usize = 2;
 
 /// The lock, write and default columns of the data behind a [`Reader`], for example an engine or a
 /// snapshot.
 #[derive(Clone, Copy)]
 pub struct MvccReader<'a> {
     reader: &'a dyn Reader,
+    last_changes: Option<&'a LastChanges>,
 }
 
 impl<'a> MvccReader<'a> {
     /// Creates a reader over `reader`. All reads for one request must see the same state: pass a
     /// snapshot, or prevent writes until the last of these reads.
     pub fn new(reader: &'a dyn Reader) -> Self {
-        Self { reader }
+        Self {
+            reader,
+            last_changes: None,
+        }
+    }
+
+    /// Lets reads skip long runs of lock records. `last_changes` must be used only with committed
+    /// states of the same data.
+    #[must_use]
+    pub fn with_cache(self, last_changes: &'a LastChanges) -> Self {
+        Self {
+            last_changes: Some(last_changes),
+            ..self
+        }
     }
 
     /// Returns the underlying reader.
@@ -108,15 +126,46 @@ impl<'a> MvccReader<'a> {
     /// # Errors
     /// [`Error::Storage`], [`Error::Corrupt`].
     pub fn visible(&self, key: &[u8], ts: Timestamp) -> Result<Option<(Timestamp, Write)>> {
-        for record in self.records(key, ts) {
-            let (commit_ts, write) = record?;
+        let change = self.last_change(key, ts)?;
+        Ok(change.filter(|(_, write)| write.kind == WriteKind::Put))
+    }
+
+    /// Returns the newest put or deletion of `key` at or below `ts`, with its commit timestamp.
+    fn last_change(&self, key: &[u8], ts: Timestamp) -> Result<Option<(Timestamp, Write)>> {
+        let mut records = self.records(key, ts);
+        let mut passed = 0;
+        let mut newest_lock = None;
+        let mut cached = None;
+
+        let change = loop {
+            let Some((commit_ts, write)) = records.next().transpose()? else {
+                break None;
+            };
             match write.kind {
-                WriteKind::Put => return Ok(Some((commit_ts, write))),
-                WriteKind::Delete => return Ok(None),
-                WriteKind::Lock | WriteKind::Rollback => {}
+                WriteKind::Put | WriteKind::Delete => break Some((commit_ts, write)),
+                WriteKind::Lock => newest_lock = newest_lock.or(Some(commit_ts)),
+                // A rollback does not keep other transactions from committing below it.
+                WriteKind::Rollback => {}
             }
+
+            passed += 1;
+            if passed == SHORT_RUN {
+                cached = self.last_changes.and_then(|cache| cache.get(key));
+            }
+            let covers =
+                |period: &mut Unchanged| (period.since..=period.until).contains(&commit_ts);
+            if let Some(period) = cached.take_if(covers) {
+                records = self.records(key, period.since);
+            }
+        };
+
+        if passed >= SHORT_RUN
+            && let Some((cache, until)) = self.last_changes.zip(newest_lock)
+        {
+            let since = change.as_ref().map_or(Timestamp::ZERO, |(ts, _)| *ts);
+            cache.insert(key, Unchanged { since, until });
         }
-        Ok(None)
+        Ok(change)
     }
 
     /// Returns the committed value of `key` at `ts`. Ignores locks.

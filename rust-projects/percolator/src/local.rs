@@ -21,15 +21,14 @@
 //!   ask   lock `changing` (shared to read, exclusive to write) -> announce -> execute -> engine.write -> reply
 //! ```
 
-use std::sync::{Mutex, MutexGuard, PoisonError, RwLock};
-
 use bytes::Bytes;
+use parking_lot::{Mutex, RwLock};
 use storage::{Batch, Engine};
 
 use crate::client::{AskError, Store};
 use crate::{
-    Column, ConcurrencyManager, Effects, Error, MvccReader, Oracle, OracleError, Request, Ticket,
-    Timestamp,
+    Column, ConcurrencyManager, Effects, Error, LastChanges, MvccReader, Oracle, OracleError,
+    Request, Ticket, Timestamp,
 };
 
 /// Engine key under which the end of the oracle's reserved window is stored. The value is a time in
@@ -56,6 +55,7 @@ pub struct Local<E, C> {
     /// Remembers the highest read timestamp: asynchronous and one-phase commits must get a higher
     /// timestamp.
     in_flight: Mutex<ConcurrencyManager>,
+    last_changes: LastChanges,
 }
 
 /// Ticket of every request that changes data: only one such request runs at a time.
@@ -83,6 +83,7 @@ impl<E: Engine, C: Clock> Local<E, C> {
             changing: RwLock::new(()),
             oracle: Mutex::new(Oracle::recover(window_ms)),
             in_flight: Mutex::new(in_flight),
+            last_changes: LastChanges::default(),
         })
     }
 
@@ -101,19 +102,13 @@ impl<E: Engine, C: Clock> Local<E, C> {
         self.engine
     }
 
-    fn in_flight(&self) -> MutexGuard<'_, ConcurrencyManager> {
-        self.in_flight
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Announces a request and computes its effects. The caller must hold `changing`.
     fn execute<R: Request>(&self, request: &R) -> Result<Effects<R::Reply>, AskError> {
         let mut request = request.clone();
         request
-            .announce(TICKET, &mut self.in_flight())
+            .announce(TICKET, &mut self.in_flight.lock())
             .map_err(Error::from)?;
-        Ok(request.execute(MvccReader::new(&self.engine))?)
+        Ok(request.execute(MvccReader::new(&self.engine).with_cache(&self.last_changes))?)
     }
 
     fn write(&self, changes: &Batch) -> Result<(), AskError> {
@@ -131,27 +126,22 @@ impl<E: Engine, C: Clock> Local<E, C> {
 
 impl<E: Engine, C: Clock> Store for Local<E, C> {
     fn ask<R: Request>(&self, request: &R) -> Result<R::Reply, AskError> {
-        // Ignore a poisoned lock: after a panic no change is incomplete, because the engine writes
-        // a batch completely or not at all.
         if request.keys_to_latch().is_empty() {
-            let _reading = self.changing.read().unwrap_or_else(PoisonError::into_inner);
+            let _reading = self.changing.read();
             return Ok(self.execute(request)?.reply);
         }
 
-        let _changing = self
-            .changing
-            .write()
-            .unwrap_or_else(PoisonError::into_inner);
+        let _changing = self.changing.write();
         let reply = self.execute(request).and_then(|effects| {
             self.write(&effects.changes)?;
             Ok(effects.reply)
         });
-        self.in_flight().done(TICKET);
+        self.in_flight.lock().done(TICKET);
         reply
     }
 
     fn timestamp(&self) -> Result<Timestamp, AskError> {
-        let mut oracle = self.oracle.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut oracle = self.oracle.lock();
         let now_ms = self.clock.now_ms();
         loop {
             match oracle.allocate(now_ms, 1) {

@@ -4,6 +4,7 @@
 
 mod client;
 mod hermitage;
+mod last_changes;
 mod local;
 mod model;
 mod scenarios;

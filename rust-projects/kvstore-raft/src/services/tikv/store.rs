@@ -26,13 +26,14 @@
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
 use percolator::{
-    Column, ConcurrencyManager, Effects, Latches, MvccReader, Refusal, Request, SafePoints, Ticket,
-    Timestamp, decode_key,
+    Column, ConcurrencyManager, Effects, LastChanges, Latches, MvccReader, Refusal, Request,
+    SafePoints, Ticket, Timestamp, decode_key,
 };
 use proto::tikv::errorpb;
 use raft::{Refused, Term};
@@ -67,6 +68,7 @@ pub(super) struct Store {
     oracle: LeaderOracle,
     state: Mutex<State>,
     tickets: AtomicU64,
+    last_changes: LastChanges,
     pub(super) readers: Readers,
     /// True with `--imitate-tikv`: see [`super::imitation`].
     pub(super) imitates_tikv: bool,
@@ -129,6 +131,7 @@ impl Store {
             oracle: LeaderOracle::default(),
             state: Mutex::default(),
             tickets: AtomicU64::new(1),
+            last_changes: LastChanges::default(),
             readers: Readers::new(),
             to_leader: LeaderChannel::default(),
             deleting: Arc::default(),
@@ -137,9 +140,7 @@ impl Store {
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, State> {
-        // No code that holds the lock can panic halfway through a change, so the state is
-        // consistent.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     pub(super) fn shared(&self) -> &Shared {
@@ -291,6 +292,10 @@ impl Store {
         }
     }
 
+    fn columns<'a>(&'a self, view: &'a dyn Reader) -> MvccReader<'a> {
+        MvccReader::new(view).with_cache(&self.last_changes)
+    }
+
     fn ticket(&self) -> Ticket {
         self.tickets.fetch_add(1, Ordering::Relaxed)
     }
@@ -327,7 +332,7 @@ impl Store {
         };
 
         self.check_safe_point(&*view, ts)?;
-        let execute = |view: &dyn Reader| Ok(request.execute(MvccReader::new(view))?);
+        let execute = |view: &dyn Reader| Ok(request.execute(self.columns(view))?);
         let effects = self.readers.run(Class::Client, &*view, execute).await?;
         Ok(effects.reply)
     }
@@ -464,7 +469,7 @@ impl Store {
         if let Some(start_ts) = request.locks_for() {
             self.check_safe_point(&*view, start_ts)?;
         }
-        let execute = |view: &dyn Reader| Ok(request.execute(MvccReader::new(view))?);
+        let execute = |view: &dyn Reader| Ok(request.execute(self.columns(view))?);
         let effects = self.readers.run(class, &*view, execute).await;
 
         // A transaction that has its locks may end on a full disk, because its locks would stop
