@@ -1,4 +1,4 @@
-//! Helpers for tests of ceremonies.
+//! Helpers for tests of ceremonies, which the tests of the crate `proof` use too.
 
 use ark_bn254::{Fq2, G2Affine};
 use ark_ec::CurveGroup;
