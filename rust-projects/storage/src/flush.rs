@@ -7,15 +7,15 @@
 
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use parking_lot::{Condvar, Mutex};
 
 use crate::file::FileSystem;
 use crate::kvs::Purpose;
-use crate::mutex::lock;
 use crate::{Batch, EngineKind, Error, Op, Result, Seq, SyncPolicy};
 
 /// Disk space in bytes that new values must leave free; at most a quarter of the disk.
@@ -109,13 +109,13 @@ impl<B: Backend> Shared<B> {
     /// Makes all applied batches durable. Returns the last flushed position.
     fn flush(&self, mode: FlushMode) -> Result<Seq> {
         let target = self.applied.load(Ordering::Acquire);
-        let _flushing = lock(&self.flushing);
+        let _flushing = self.flushing.lock();
         self.check()?;
 
         // Another thread may have flushed all batches up to `target` in the meantime.
         if mode == FlushMode::Always || self.flushed.load().seq < target {
             let reached = {
-                let _writer = lock(&self.writer);
+                let _writer = self.writer.lock();
                 Flushed {
                     seq: self.applied.load(Ordering::Acquire),
                     view: self.backend.view(),
@@ -131,10 +131,9 @@ impl<B: Backend> Shared<B> {
     /// Flushes every `interval`. Flushes once more and returns when the engine is dropped.
     fn flush_regularly(&self, interval: Duration) {
         loop {
-            let wait = self
-                .stopped
-                .wait_timeout_while(lock(&self.stop), interval, |stop| !*stop);
-            let (guard, _) = wait.unwrap_or_else(PoisonError::into_inner);
+            let mut guard = self.stop.lock();
+            self.stopped
+                .wait_while_for(&mut guard, |stop| !*stop, interval);
             let stop = *guard;
             drop(guard);
 
@@ -208,7 +207,7 @@ impl<B: Backend> Flusher<B> {
     /// of the batch. A failure poisons the engine, because a part of the batch may have been
     /// written.
     pub fn apply(&self, apply: impl FnOnce() -> Result<()>) -> Result<Seq> {
-        let _writer = lock(&self.shared.writer);
+        let _writer = self.shared.writer.lock();
         self.shared.check()?;
         apply().map_err(|failure| self.shared.poison(&failure))?;
         Ok(self.shared.applied.fetch_add(1, Ordering::AcqRel) + 1)
@@ -253,7 +252,7 @@ impl<B: Backend> Flusher<B> {
 
 impl<B: Backend> Drop for Flusher<B> {
     fn drop(&mut self) {
-        *lock(&self.shared.stop) = true;
+        *self.shared.stop.lock() = true;
         self.shared.stopped.notify_all();
         if let Some(thread) = self.thread.take() {
             // A panic of the thread has already printed its own message.
@@ -353,7 +352,7 @@ mod tests {
         let flusher = flusher(SyncPolicy::Always, move || {
             counter.fetch_add(1, Ordering::Relaxed);
             started.send(()).unwrap();
-            lock(&released).recv().unwrap();
+            released.lock().recv().unwrap();
             Ok(())
         });
         std::thread::scope(|scope| {

@@ -71,7 +71,6 @@ mod identity;
 pub mod kvs;
 pub mod log;
 pub mod memory;
-mod mutex;
 mod overlay;
 mod owner;
 pub mod pool;

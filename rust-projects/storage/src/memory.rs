@@ -27,9 +27,10 @@
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 use bytes::Bytes;
+use parking_lot::RwLock;
 
 use crate::{
     Batch, Direction, Durability, Engine, EngineKind, Entries, KeyRange, Limits, Op, Reader,
@@ -73,9 +74,7 @@ impl MemoryEngine {
     }
 
     fn view(&self) -> View {
-        // A batch cannot panic half way, so the map is consistent even if a thread died while it
-        // held the lock.
-        let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
+        let state = self.state.read();
         View {
             map: Arc::clone(&state.map),
         }
@@ -202,7 +201,7 @@ impl Durability for MemoryEngine {
     fn submit(&self, batch: &Batch) -> Result<Seq> {
         self.limits.check(batch)?;
 
-        let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.write();
         if !batch.is_empty() {
             let map = Arc::make_mut(&mut state.map);
             for op in batch.ops() {
@@ -218,7 +217,7 @@ impl Durability for MemoryEngine {
     }
 
     fn applied(&self) -> Seq {
-        let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
+        let state = self.state.read();
         state.applied
     }
 

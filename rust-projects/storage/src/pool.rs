@@ -14,9 +14,9 @@
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 
-use crate::mutex::lock;
+use parking_lot::Mutex;
 
 /// Memory in bytes that the caches keep however full the pool is. Emptying them again and again
 /// would free next to nothing.
@@ -206,7 +206,7 @@ impl MemoryPool {
 
     /// Lets `cache` yield whenever the pool is overdrawn, for as long as it exists.
     pub(crate) fn add_cache(&self, cache: Weak<dyn Yielding>) {
-        let mut caches = lock(&self.caches);
+        let mut caches = self.caches.lock();
         caches.retain(|cache| cache.strong_count() > 0);
         caches.push(cache);
     }
@@ -231,7 +231,7 @@ impl MemoryPool {
             return false;
         }
 
-        let caches = Vec::from_iter(lock(&self.caches).iter().filter_map(Weak::upgrade));
+        let caches = Vec::from_iter(self.caches.lock().iter().filter_map(Weak::upgrade));
         uncounted(|| caches.iter().for_each(|cache| cache.yield_memory()));
         true
     }

@@ -33,10 +33,10 @@
 
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
-use std::sync::{PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use parking_lot::RwLock;
 
 use crate::file::{DirLock, FileSystem, RealFs};
 use crate::flush::{Backend, Flusher, check_space};
@@ -142,7 +142,7 @@ impl Store {
     }
 
     fn apply(&self, batch: &Batch) -> Result<()> {
-        let _batches = self.batches.write().unwrap_or_else(PoisonError::into_inner);
+        let _batches = self.batches.write();
         let mut changes = sled::Batch::default();
         let keys = |range: &KeyRange| -> Keys<'_> {
             Box::new(self.pairs(range).map(|pair| pair.map(|(key, _)| key)))
@@ -167,7 +167,7 @@ impl Store {
 
     /// Reads the next chunk of a scan. Also returns the rest of `range`; `None` at its end.
     fn chunk(&self, range: &KeyRange, direction: Direction) -> (Vec<Pair>, Option<KeyRange>) {
-        let _batches = self.batches.read().unwrap_or_else(PoisonError::into_inner);
+        let _batches = self.batches.read();
         let pairs: Entries<'_> = match direction {
             _ if range.is_empty() => return (Vec::new(), None),
             Direction::Forward => Box::new(self.pairs(range)),
@@ -217,8 +217,7 @@ impl Reader for SledEngine {
     }
 
     fn multi_get(&self, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>> {
-        let batches = self.store().batches.read();
-        let _batches = batches.unwrap_or_else(PoisonError::into_inner);
+        let _batches = self.store().batches.read();
         keys.iter().map(|key| self.get(key)).collect()
     }
 

@@ -2,10 +2,11 @@
 
 use std::fs;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
+use parking_lot::Mutex;
 use resp::Reply;
 use storage::file::{FileSystem, RealFs};
 use storage::{Checkpoint, Error, Identity, Result};
@@ -60,7 +61,7 @@ impl Backups {
     }
 
     pub(crate) fn status(&self) -> Status {
-        *lock(&self.status)
+        *self.status.lock()
     }
 
     /// Starts a backup on another thread, and returns the reply to BGSAVE.
@@ -69,7 +70,7 @@ impl Backups {
             return Reply::error("ERR BGSAVE needs the engine kvs or fjall: use `kvs-admin copy`");
         };
         let began = Instant::now();
-        match &mut lock(&self.status).running_since {
+        match &mut self.status.lock().running_since {
             Some(_) => return Reply::error("ERR Background save already in progress"),
             idle => *idle = Some(began),
         }
@@ -86,7 +87,7 @@ impl Backups {
             }
 
             let saved_at_s = saved_at_s(&data_dir);
-            let mut status = lock(&status);
+            let mut status = status.lock();
             *status = Status {
                 running_since: None,
                 took: Some(began.elapsed()),
@@ -98,11 +99,11 @@ impl Backups {
 
         match started {
             Ok(thread) => {
-                *lock(&self.thread) = Some(thread);
+                *self.thread.lock() = Some(thread);
                 Reply::Simple("Background saving started".into())
             }
             Err(error) => {
-                let mut status = lock(&self.status);
+                let mut status = self.status.lock();
                 status.running_since = None;
                 status.has_failed = true;
                 Reply::error(format!(
@@ -116,14 +117,10 @@ impl Backups {
 /// Waits for a running backup, because it keeps the engine open.
 impl Drop for Backups {
     fn drop(&mut self) {
-        if let Some(thread) = lock(&self.thread).take() {
+        if let Some(thread) = self.thread.lock().take() {
             let _ = thread.join();
         }
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Returns the time at which the last file of the existing backup was written, in seconds since

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use tonic::{Code, Status};
 
 /// Time for the TLS handshake and the proofs of the token.
@@ -92,9 +92,7 @@ pub(crate) struct LogRateLimiter(Mutex<BTreeMap<String, Instant>>);
 impl LogRateLimiter {
     /// Returns whether `line` may be logged now, given the lines that were logged recently.
     pub(crate) fn allows(&self, line: &str) -> bool {
-        // The map is consistent at any time, even if another thread has panicked while it held the
-        // lock.
-        let mut recent = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut recent = self.0.lock();
         recent.retain(|_, at| at.elapsed() < LINE_PAUSE);
         let is_due = !recent.contains_key(line) && recent.len() < MAX_LINES;
         if is_due {

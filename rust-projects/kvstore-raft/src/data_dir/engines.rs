@@ -12,10 +12,11 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use replica::{Space, Staging, StateEngine, StateWriter};
 use resp_server::http::Disk;
 use storage::file::{FileSystem, RealFs};
@@ -184,7 +185,7 @@ impl StateDirs {
     /// # Errors
     /// The engine is too damaged to be opened.
     pub(crate) fn engine(&self) -> storage::Result<Arc<dyn StateEngine>> {
-        Ok(Arc::new(self.0.directories().live.engine.clone()?))
+        Ok(Arc::new(self.0.directories.lock().live.engine.clone()?))
     }
 
     /// Returns the pool from which the engines take their memory.
@@ -194,12 +195,13 @@ impl StateDirs {
 
     /// Returns the damage that the engine in use has found in the background.
     pub(crate) fn damage(&self) -> Option<storage::Error> {
-        self.0.directories().live.engine.as_ref().ok()?.damage()
+        let directories = self.0.directories.lock();
+        directories.live.engine.as_ref().ok()?.damage()
     }
 
     /// Returns the statistics of the engine in use, unless it is too damaged to be opened.
     pub(crate) fn stats(&self) -> Option<Stats> {
-        Some(self.0.directories().live.engine.as_ref().ok()?.stats())
+        Some(self.0.directories.lock().live.engine.as_ref().ok()?.stats())
     }
 
     /// Returns the size and the free space of the disk, if the system reports them.
@@ -217,7 +219,7 @@ impl StateDirs {
             ..
         } = &*self.0;
 
-        let engine = self.0.directories().live.engine.clone();
+        let engine = self.0.directories.lock().live.engine.clone();
         let (data_bytes, unused_bytes) = engine.as_ref().map_or((0, 0), |engine| {
             (engine.stats().live_bytes, engine.unused_bytes())
         });
@@ -305,18 +307,12 @@ impl StateDirs {
 }
 
 impl Inner {
-    fn directories(&self) -> MutexGuard<'_, Directories> {
-        self.directories
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn path(&self, number: u32) -> PathBuf {
         self.dir.join(name(number))
     }
 
     fn take_number(&self) -> u32 {
-        let taken = &mut self.directories().taken;
+        let taken = &mut self.directories.lock().taken;
         let free = (0..).find(|number| !taken.contains(number));
         let free = free.expect("there are fewer than 2^32 engines");
         taken.insert(free);
@@ -324,7 +320,7 @@ impl Inner {
     }
 
     fn release(&self, number: u32) {
-        self.directories().taken.remove(&number);
+        self.directories.lock().taken.remove(&number);
     }
 
     /// Closes an engine that is not in use, and empties its directory. This is slow, so it usually
@@ -394,7 +390,7 @@ impl StagedEngine {
     fn make_live(&self, engine: storage::Result<LogEngine>) -> LiveEngine {
         let number = self.number;
         std::mem::replace(
-            &mut self.inner.directories().live,
+            &mut self.inner.directories.lock().live,
             LiveEngine { number, engine },
         )
     }
@@ -546,7 +542,7 @@ mod tests {
             let engine = staging.switch().unwrap();
             assert_eq!(found(&*engine).as_deref(), Some(text));
             assert_eq!(found(&*states.engine().unwrap()).as_deref(), Some(text));
-            assert_eq!(states.0.directories().live.number, number);
+            assert_eq!(states.0.directories.lock().live.number, number);
             assert_eq!(files_in(&files, 1 - number), 0);
         }
         assert_eq!(found(&*view).as_deref(), Some("old"));
@@ -567,7 +563,7 @@ mod tests {
         drop((first, second));
         assert_eq!((files_in(&files, 1), files_in(&files, 2)), (0, 0));
         assert_eq!(found(&*states.engine().unwrap()).as_deref(), Some("old"));
-        assert_eq!(states.0.directories().taken, [0].into());
+        assert_eq!(states.0.directories.lock().taken, [0].into());
     }
 
     /// Replaces the engine twice. Returns an error if the simulated power failure happens before
@@ -613,7 +609,7 @@ mod tests {
                     let states = open(&files).unwrap();
                     let text =
                         found(&*states.engine().unwrap()).expect("the directory contains a state");
-                    let live = states.0.directories().live.number;
+                    let live = states.0.directories.lock().live.number;
                     assert!((0..3).all(|other| other == live || files_in(&files, other) == 0));
                     // Check that the engine can still be replaced after the power failure.
                     drop(states);

@@ -1,9 +1,9 @@
 //! Passes received keep-alives to the thread of the node.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
+use parking_lot::Mutex;
 use proto::peer as pb;
 use raft::{Liveness, NodeId};
 
@@ -17,11 +17,11 @@ impl Arrivals {
             term: alive.term,
             leader: alive.leader,
         };
-        let mut latest = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut latest = self.0.lock();
         latest.insert(alive.from, (Instant::now(), hint));
     }
 
     pub(super) fn take(&self) -> BTreeMap<NodeId, (Instant, Liveness)> {
-        std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut self.0.lock())
     }
 }

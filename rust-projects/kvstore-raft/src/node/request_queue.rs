@@ -13,10 +13,11 @@
 //! ```
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use executor::RunningScripts;
+use parking_lot::{Condvar, Mutex};
 use percolator::Timestamp;
 use raft::{Configuration, Envelope, Index, LogId, NodeId, Role, Term};
 use redis_replica::Answer;
@@ -262,21 +263,13 @@ struct Waiting {
     running_scripts: RunningScripts,
 }
 
-impl Waiting {
-    fn queues(&self) -> MutexGuard<'_, Queues> {
-        // No code that holds the lock can panic halfway through a change, so the queues are
-        // consistent.
-        self.queues.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 /// The receiving end of the queues, for the node's thread.
 pub(crate) struct RequestReceiver(Arc<Waiting>);
 
 impl RequestReceiver {
     /// Returns the next request, if there is one.
     pub(crate) fn try_next(&self) -> Option<NodeRequest> {
-        self.0.queues().take()
+        self.0.queues.lock().take()
     }
 
     /// Drops the queued requests that do not have to be kept until a repair ends. Otherwise they
@@ -293,7 +286,7 @@ impl RequestReceiver {
             )
         };
 
-        let mut queues = self.0.queues();
+        let mut queues = self.0.queues.lock();
         queues.clients.retain(must_wait);
         queues.others.retain(must_wait);
     }
@@ -301,27 +294,28 @@ impl RequestReceiver {
     /// Returns whether the node was asked to stop. Stays true if a replica takes the stop request
     /// from the queue and then fails.
     pub(super) fn is_stop_requested(&self) -> bool {
-        self.0.queues().is_stop_requested
+        self.0.queues.lock().is_stop_requested
     }
 
     /// Returns the next request. Waits up to `timeout` for it.
     pub(crate) fn next(&self, timeout: Duration) -> Option<NodeRequest> {
-        let mut queues = self.0.queues();
+        let mut queues = self.0.queues.lock();
         queues.has_started = true;
 
         let is_empty = |queues: &mut Queues| {
             queues.is_waiting = queues.clients.is_empty() && queues.others.is_empty();
             queues.is_waiting
         };
-        let waited = self.0.arrived.wait_timeout_while(queues, timeout, is_empty);
-        let (mut queues, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        self.0
+            .arrived
+            .wait_while_for(&mut queues, is_empty, timeout);
         queues.take()
     }
 }
 
 impl Drop for RequestReceiver {
     fn drop(&mut self) {
-        let mut queues = self.0.queues();
+        let mut queues = self.0.queues.lock();
         queues.is_closed = true;
         let mut dropped = std::mem::take(&mut queues.clients);
         dropped.append(&mut queues.others);
@@ -421,22 +415,22 @@ impl NodeHandle {
 
     /// Returns whether the node's thread has started to take requests.
     pub(crate) fn has_started(&self) -> bool {
-        self.waiting.queues().has_started
+        self.waiting.queues.lock().has_started
     }
 
     /// Returns a number that changes whenever the node's thread looks for a request.
     pub(super) fn turn(&self) -> u32 {
-        self.waiting.queues().turn
+        self.waiting.queues.lock().turn
     }
 
     /// Announces that a large entry may keep the node's thread busy until `until`.
     pub(super) fn expect_delay(&self, until: Instant) {
-        self.waiting.queues().delayed_until = Some(until);
+        self.waiting.queues.lock().delayed_until = Some(until);
     }
 
     /// Returns the time that is left of the delay from [`NodeHandle::expect_delay`].
     pub(super) fn remaining_delay(&self) -> Duration {
-        let until = self.waiting.queues().delayed_until;
+        let until = self.waiting.queues.lock().delayed_until;
         until.map_or(Duration::ZERO, |until| {
             until.saturating_duration_since(Instant::now())
         })
@@ -444,14 +438,14 @@ impl NodeHandle {
 
     /// Returns whether clients are refused, because the node's thread takes no requests.
     pub(crate) fn is_stuck(&self) -> bool {
-        self.waiting.queues().is_stuck
+        self.waiting.queues.lock().is_stuck
     }
 
     /// Begins or ends refusing the requests of clients.
     pub(super) fn set_stuck(&self, is_stuck: bool) {
-        self.waiting.queues().is_stuck = is_stuck;
+        self.waiting.queues.lock().is_stuck = is_stuck;
         if is_stuck {
-            let queued = std::mem::take(&mut self.waiting.queues().clients);
+            let queued = std::mem::take(&mut self.waiting.queues.lock().clients);
             for (request, _permit) in queued {
                 request.refuse();
             }
@@ -490,7 +484,7 @@ impl NodeHandle {
                 | NodeRequest::Changes(..)
         );
 
-        let mut queues = self.waiting.queues();
+        let mut queues = self.waiting.queues.lock();
         if queues.is_closed {
             drop(queues);
             input.refuse();
@@ -516,7 +510,7 @@ impl NodeHandle {
 
     fn wake(&self) {
         // A notification is a system call, even if no thread waits.
-        let is_waiting = std::mem::take(&mut self.waiting.queues().is_waiting);
+        let is_waiting = std::mem::take(&mut self.waiting.queues.lock().is_waiting);
         if is_waiting {
             self.waiting.arrived.notify_one();
         }
@@ -662,7 +656,7 @@ impl NodeHandle {
 
     /// Asks the node to stop.
     pub(crate) fn stop(&self) {
-        self.waiting.queues().is_stop_requested = true;
+        self.waiting.queues.lock().is_stop_requested = true;
         self.send(NodeRequest::Stop);
     }
 }
@@ -726,13 +720,13 @@ mod tests {
     #[tokio::test]
     async fn cancelled_request_still_wakes_the_node_thread() {
         let (inbox, _incoming) = NodeHandle::new();
-        inbox.waiting.queues().is_waiting = true;
+        inbox.waiting.queues.lock().is_waiting = true;
         tokio::select! {
             biased;
             _ = inbox.lead() => panic!("the request must wait for its answer"),
             () = std::future::ready(()) => {}
         }
-        assert!(!inbox.waiting.queues().is_waiting);
+        assert!(!inbox.waiting.queues.lock().is_waiting);
     }
 
     #[tokio::test]

@@ -6,9 +6,9 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use raft::{Configuration, NodeId};
 
 /// A disk is fast if no operation within [`PERIOD`] took this long.
@@ -45,10 +45,6 @@ struct State {
 }
 
 impl DiskSpeeds {
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Runs and records a file operation that reads or writes `bytes` bytes.
     pub(super) fn measure<T>(&self, bytes: u64, operation: impl FnOnce() -> T) -> T {
         let group = &self.running[usize::from(self.is_second.load(Ordering::Relaxed))];
@@ -73,7 +69,7 @@ impl DiskSpeeds {
 
     /// Records that an operation does not end. The disk is then slow.
     pub(super) fn record_hang(&self, now: Instant) {
-        self.state().delayed = Some(now);
+        self.state.lock().delayed = Some(now);
         self.alarm.store(true, Ordering::Relaxed);
     }
 
@@ -84,7 +80,7 @@ impl DiskSpeeds {
             return;
         }
 
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.delayed = Some(ended);
         // One pause of the disk delays the operations of several threads, but counts only once.
         let overlaps = state.slow.is_some_and(|(_, at)| began < at);
@@ -106,22 +102,25 @@ impl DiskSpeeds {
 
     /// Returns whether this node's disk is fast.
     pub(super) fn is_fast(&self, now: Instant) -> bool {
-        self.state().delayed.is_none_or(|at| now >= at + PERIOD)
+        self.state
+            .lock()
+            .delayed
+            .is_none_or(|at| now >= at + PERIOD)
     }
 
     /// Records a peer's report about its disk.
     pub(super) fn record_report(&self, peer: NodeId, is_fast: bool, now: Instant) {
         if is_fast {
-            self.state().fast_peers.insert(peer, now)
+            self.state.lock().fast_peers.insert(peer, now)
         } else {
-            self.state().fast_peers.remove(&peer)
+            self.state.lock().fast_peers.remove(&peer)
         };
     }
 
     /// Returns the voters with fast disks if they are a majority. Otherwise returns none, because
     /// another leader would wait for a slow disk too.
     pub(super) fn fast_majority(&self, members: &Configuration, now: Instant) -> Vec<NodeId> {
-        let state = self.state();
+        let state = self.state.lock();
         let is_fast = |node| {
             let reported = state.fast_peers.get(&node);
             reported.is_some_and(|&at| now < at + REPORT_LIFETIME)

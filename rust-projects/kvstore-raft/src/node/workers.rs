@@ -1,9 +1,10 @@
 //! The threads for scripts and long reads, which must not delay heartbeats.
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::sync::{Arc, Mutex, mpsc};
+use std::sync::{Arc, mpsc};
 use std::thread;
 
+use parking_lot::Mutex;
 use redis_replica::{Finished, Task};
 
 use super::request_queue::{NodeHandle, NodeRequest};
@@ -27,7 +28,7 @@ impl Workers {
             let inbox = inbox.clone();
 
             // The closure releases the lock before the task runs.
-            let next = move || queue.lock().ok()?.recv().ok();
+            let next = move || queue.lock().recv().ok();
             let work = move || {
                 while let Some(task) = next() {
                     let result = catch_unwind(AssertUnwindSafe(|| task.run()));

@@ -47,11 +47,12 @@ mod occupied;
 
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use fjall::{AbstractTree, Database, Keyspace, PersistMode, Readable};
+use parking_lot::Mutex;
 use storage::file::{DirLock, FileSystem, RealFs};
 use storage::flush::{Backend, Flusher, check_space};
 use storage::{
@@ -126,10 +127,6 @@ impl Store {
         translate(op, &self.dir, error)
     }
 
-    fn occupied(&self) -> MutexGuard<'_, Occupied> {
-        self.occupied.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Refuses a batch whose range deletions remove more keys than fit into memory.
     fn check_ranges(&self, batch: &Batch, latest: &dyn Reader) -> Result<()> {
         let ranges = batch.ops().iter().filter_map(|op| match op {
@@ -167,7 +164,7 @@ impl Store {
     }
 
     fn apply(&self, batch: &Batch, latest: &View) -> Result<()> {
-        let mut occupied = self.occupied();
+        let mut occupied = self.occupied.lock();
         let mut changes = self.database.batch();
         for (key, value) in flatten(batch, |range| latest.keys(range, Direction::Forward))? {
             match value {
@@ -370,7 +367,7 @@ impl Reader for Latest {
     }
 
     fn scan_keys(&self, range: &KeyRange, direction: Direction) -> Keys<'_> {
-        let mut occupied = self.store.occupied();
+        let mut occupied = self.store.occupied.lock();
         let view = View::latest(&self.store);
         let first = |span: &Span| {
             let key = view.keys_in(span, direction).next().transpose()?;

@@ -1,9 +1,9 @@
 //! Turns the point reads of a transaction into batch reads.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use storage::{Direction, Entries, KeyRange, Keys, Reader, Result};
 
 use crate::{MAX_KEY_BYTES, View};
@@ -44,25 +44,21 @@ impl<'a> CachedView<'a> {
 
     /// Returns true if reading `key` needs no request.
     pub fn is_cached(&self, key: &[u8]) -> bool {
-        self.cache().values.contains_key(key)
+        self.cache.lock().values.contains_key(key)
     }
 
     /// Adds `key` to the keys that the next cache miss also fetches.
     pub fn expect(&self, key: Bytes) {
-        let cache = &mut *self.cache();
+        let cache = &mut *self.cache.lock();
         if !cache.values.contains_key(&key) {
             cache.expected.insert(key);
         }
-    }
-
-    fn cache(&self) -> MutexGuard<'_, Cache<'a>> {
-        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Reader for CachedView<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
-        let cache = &mut *self.cache();
+        let cache = &mut *self.cache.lock();
         if let Some(value) = cache.values.get(key) {
             return Ok(value.clone());
         }
@@ -95,7 +91,7 @@ impl Reader for CachedView<'_> {
 
     fn prefetch(&self, keys: &[&[u8]]) {
         let possible = keys.iter().filter(|key| key.len() <= MAX_KEY_BYTES);
-        self.cache().announced = possible.map(|key| Bytes::copy_from_slice(key)).collect();
+        self.cache.lock().announced = possible.map(|key| Bytes::copy_from_slice(key)).collect();
     }
 
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {

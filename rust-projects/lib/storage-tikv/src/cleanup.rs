@@ -5,10 +5,10 @@
 //! back off or abort. So each request first waits for the cleanups that cover its keys.
 
 use std::ops::Range;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -31,7 +31,7 @@ struct Cleanup {
 impl Cleanups {
     /// Returns the cleanups that have not ended.
     fn running(&self) -> MutexGuard<'_, Vec<Cleanup>> {
-        let mut cleanups = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cleanups = self.0.lock();
         cleanups.retain(|cleanup| cleanup.running.has_changed().is_ok());
         cleanups
     }

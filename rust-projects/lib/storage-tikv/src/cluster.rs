@@ -2,9 +2,10 @@
 
 use std::collections::HashMap;
 use std::error::Error as _;
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::OnceLock;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use percolator::Timestamp;
 use proto::tikv::pdpb::{self as pd, pd_client::PdClient};
 use storage::{EngineKind, Error, Result};
@@ -87,10 +88,6 @@ impl Cluster {
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(crate) fn address(&self) -> &Address {
         &self.address
     }
@@ -110,11 +107,11 @@ impl Cluster {
 
     /// Makes the next request to `address` use a new connection.
     pub(crate) fn disconnect(&self, address: &str) {
-        self.state().channels.remove(address);
+        self.state.lock().channels.remove(address);
     }
 
     pub(crate) fn channel(&self, address: &str) -> Attempt<Channel> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if let Some(channel) = state.channels.get(address) {
             return Ok(channel.clone());
         }
@@ -130,7 +127,7 @@ impl Cluster {
     /// members belong to different clusters, and may wait for them up to `until`.
     pub(crate) async fn find_driver(&self, until: Instant) -> Attempt<(String, u64)> {
         let mut addresses = {
-            let state = self.state();
+            let state = self.state.lock();
             if let Some(known) = state.driver.clone().zip(state.id) {
                 return Ok(known);
             }
@@ -153,7 +150,9 @@ impl Cluster {
             let found = match answer.map(Response::into_inner) {
                 Ok(found) => found,
                 // A cluster that has answered before may have lost a node during the request.
-                Err(status) if is_other_protocol(&status) && self.state().members.is_empty() => {
+                Err(status)
+                    if is_other_protocol(&status) && self.state.lock().members.is_empty() =>
+                {
                     failure = Failure::Permanent(format!(
                         "{address} does not answer in TiKV's protocol: pass the address of the placement driver (for kvs-node its `--tikv-addr` or `--peer-addr`, such as 127.0.0.1:2379), not a port for Redis clients; if the cluster uses TLS, append ?ca=FILE&cert=FILE&key=FILE with a certificate that it trusts"
                     ));
@@ -176,10 +175,10 @@ impl Cluster {
             };
 
             let id = found.header.unwrap_or_default().cluster_id;
-            if self.state().id.is_none() {
+            if self.state.lock().id.is_none() {
                 check_same_cluster(&address, id, &mut answers, until).await?;
             }
-            let mut state = self.state();
+            let mut state = self.state.lock();
             if *state.id.get_or_insert(id) != id {
                 failure = Failure::Temporary(format!(
                     "{address} now belongs to another cluster: if it was restored from a backup, restart this program"
@@ -196,7 +195,7 @@ impl Cluster {
     /// Asks the leader for the members, if the list is old. After a failure the list stays.
     async fn update_members(&self, mut driver: PdClient<Channel>, id: u64) {
         {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             let now = Instant::now();
             let asked_at = state.members_asked.get_or_insert(now);
             if now < *asked_at + MEMBERS_LIFETIME {
@@ -210,7 +209,7 @@ impl Cluster {
             && found.header.is_some_and(|header| header.cluster_id == id)
             && !found.members.is_empty()
         {
-            self.state().members = found.members.iter().filter_map(address_of).collect();
+            self.state.lock().members = found.members.iter().filter_map(address_of).collect();
         }
     }
 
@@ -246,7 +245,7 @@ impl Cluster {
 
             // The leader may have changed, so the next attempt looks for it again.
             if !matches!(failure, Failure::Moved(_)) {
-                let mut state = self.state();
+                let mut state = self.state.lock();
                 state.timestamps = None;
                 if let Some(address) = state.driver.take() {
                     state.channels.remove(&address);
@@ -270,17 +269,22 @@ impl Cluster {
     pub(crate) async fn timestamp(&self, until: Instant) -> Result<Timestamp> {
         let ask = |driver, header| {
             let start = || TimestampStream::start(driver, header);
-            let stream = self.state().timestamps.get_or_insert_with(start).clone();
+            let stream = self
+                .state
+                .lock()
+                .timestamps
+                .get_or_insert_with(start)
+                .clone();
             async move { stream.next().await }
         };
 
         let issued = self.ask_driver(until, ask).await?;
-        self.state().unix_offset_ms = issued.unix_offset_ms;
+        self.state.lock().unix_offset_ms = issued.unix_offset_ms;
         Ok(issued.timestamp)
     }
 
     pub(crate) fn unix_offset_ms(&self) -> i64 {
-        self.state().unix_offset_ms
+        self.state.lock().unix_offset_ms
     }
 }
 

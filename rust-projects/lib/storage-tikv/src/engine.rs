@@ -3,11 +3,12 @@
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use futures_util::FutureExt;
+use parking_lot::RwLock;
 use percolator::{LOGICAL_BITS, SafePoints, Timestamp};
 use proto::tikv::kvrpcpb as kv;
 use storage::{
@@ -555,9 +556,9 @@ impl Engine for TikvEngine {
         let _exclusive;
         let _shared;
         if batch.ops().iter().any(deletes_range) {
-            _exclusive = self.ranges.write().unwrap_or_else(PoisonError::into_inner);
+            _exclusive = self.ranges.write();
         } else {
-            _shared = self.ranges.read().unwrap_or_else(PoisonError::into_inner);
+            _shared = self.ranges.read();
         }
 
         self.transact(&[], |view| Ok(((), Changes::of(batch, view)?)))

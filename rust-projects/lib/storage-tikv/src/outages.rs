@@ -4,8 +4,8 @@
 //! fail at once, until a probe in the background gets a reply.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::Mutex;
 use storage::{Error, KeyRange, Result};
 
 /// A region that does not serve requests.
@@ -26,32 +26,30 @@ impl Outage {
 
 /// The open breakers, by region id.
 #[derive(Default)]
-pub(crate) struct Outages(Mutex<HashMap<u64, Outage>>);
+pub(crate) struct Outages {
+    by_region: Mutex<HashMap<u64, Outage>>,
+}
 
 impl Outages {
-    fn by_region(&self) -> MutexGuard<'_, HashMap<u64, Outage>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Opens the breaker of a region. Returns true if it was closed; the caller then has to probe
     /// the region, and call [`Self::end`].
     pub(crate) fn begin(&self, region: u64, outage: Outage) -> bool {
-        self.by_region().insert(region, outage).is_none()
+        self.by_region.lock().insert(region, outage).is_none()
     }
 
     pub(crate) fn resize(&self, region: u64, range: KeyRange) {
-        if let Some(outage) = self.by_region().get_mut(&region) {
+        if let Some(outage) = self.by_region.lock().get_mut(&region) {
             outage.range = range;
         }
     }
 
     pub(crate) fn end(&self, region: u64) {
-        self.by_region().remove(&region);
+        self.by_region.lock().remove(&region);
     }
 
     /// Fails with [`Error::RangeUnavailable`] if the breaker for `key` is open.
     pub(crate) fn check(&self, key: &[u8]) -> Result<()> {
-        let outages = self.by_region();
+        let outages = self.by_region.lock();
         match outages.values().find(|outage| outage.range.contains(key)) {
             Some(outage) => Err(outage.to_error()),
             None => Ok(()),

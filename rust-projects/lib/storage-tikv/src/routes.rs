@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Bound::{Excluded, Included, Unbounded};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
+use parking_lot::Mutex;
 use percolator::{memcomparable_decoded, memcomparable_key};
 use proto::tikv::kvrpcpb::{self as kv, ApiVersion};
 use proto::tikv::pdpb::{self as pd, pd_client::PdClient};
@@ -236,12 +237,8 @@ impl Routes {
         });
     }
 
-    fn cache(&self) -> MutexGuard<'_, Cache> {
-        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn read_cached<T>(&self, key: &[u8], read: impl FnOnce(&Route) -> T) -> Option<T> {
-        let cache = self.cache();
+        let cache = self.cache.lock();
         let (_, route) = cache
             .routes
             .range::<[u8], _>((Unbounded, Included(key)))
@@ -266,7 +263,7 @@ impl Routes {
     /// Returns the start of the region with the keys just below `end`.
     pub(crate) async fn start_before(&self, end: &Bytes, until: Instant) -> Result<Bytes> {
         let known = {
-            let cache = self.cache();
+            let cache = self.cache.lock();
             let last = cache
                 .routes
                 .range::<Bytes, _>((Unbounded, Excluded(end)))
@@ -326,7 +323,7 @@ impl Routes {
 
             let leader = found.leader.filter(|leader| leader.store_id != 0);
             let region = found.region.ok_or_else(|| missing("region"))?;
-            let peer = self.cache().choose_peer(&region, leader);
+            let peer = self.cache.lock().choose_peer(&region, leader);
             let peer = peer.ok_or_else(|| missing("leader"))?;
             let address = self.address_of(peer, driver, header).await?;
             Ok(Route {
@@ -351,7 +348,7 @@ impl Routes {
 
     /// Adds `route` to the cache, and removes the routes that begin within its region.
     fn remember(&self, route: Route) {
-        let routes = &mut self.cache().routes;
+        let routes = &mut self.cache.lock().routes;
         while let Some((start, _)) = routes.range(route.start.clone()..).next()
             && route.contains(start)
         {
@@ -366,7 +363,7 @@ impl Routes {
         mut driver: PdClient<Channel>,
         header: Option<pd::RequestHeader>,
     ) -> Attempt<String> {
-        if let Some(address) = self.cache().stores.get(&store_id) {
+        if let Some(address) = self.cache.lock().stores.get(&store_id) {
             return Ok(address.clone());
         }
 
@@ -374,7 +371,7 @@ impl Routes {
         let found = driver.get_store(request).await?.into_inner();
         check_header(found.header.as_ref())?;
         let address = found.store.ok_or_else(|| missing("store"))?.address;
-        self.cache().stores.insert(store_id, address.clone());
+        self.cache.lock().stores.insert(store_id, address.clone());
         Ok(address)
     }
 
@@ -406,7 +403,7 @@ impl Routes {
             || error.epoch_not_match.is_some()
             || error.region_not_found.is_some();
         if !is_right_route {
-            let mut cache = self.cache();
+            let mut cache = self.cache.lock();
             if error.not_leader.is_some() || error.region_not_found.is_some() {
                 cache.avoid_peer(route);
             }
@@ -429,7 +426,7 @@ impl Routes {
     /// Forgets all routes to a store. Otherwise each of its regions would wait for it again.
     fn forget_store(&self, address: &str) {
         self.cluster.disconnect(address);
-        let mut cache = self.cache();
+        let mut cache = self.cache.lock();
         cache.routes.retain(|_, route| route.address != address);
         cache.stores.retain(|_, known| known != address);
     }
@@ -450,7 +447,7 @@ impl Routes {
         let reply = within(until, async { Ok(request.await?.into_inner()) }).await;
         if let Err(Failure::Temporary(_) | Failure::Permanent(_)) = reply {
             self.forget_store(&route.address);
-            self.cache().avoid_peer(route);
+            self.cache.lock().avoid_peer(route);
         }
 
         let mut reply = reply?;

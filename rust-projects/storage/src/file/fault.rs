@@ -38,11 +38,12 @@ mod tests;
 
 use std::fmt;
 use std::path::Path;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 pub use operation::{CrashMode, Fault, Operation, Record, SplitMix64, Tearing};
 
 use disk::Disk;
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use state::{PlannedCrash, Rule, State};
 
 #[cfg(doc)]
@@ -90,9 +91,7 @@ impl FaultFs {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        // Ignores a poisoned lock: the message of the first panic explains the failure.
-        let state = self.shared.state.lock();
-        state.unwrap_or_else(PoisonError::into_inner)
+        self.shared.state.lock()
     }
 
     /// Returns the number of operations called so far that can change the disk. Reads are not

@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use super::{DirLock, DiskSpace, File, FileSystem};
-use crate::mutex::lock;
 use crate::{Error, Result};
 
 /// A copy-on-write view of a file system. It never writes to the original, and needs no permission
@@ -41,7 +42,7 @@ impl ScratchFs {
             return Err(Error::io("open", path, io::ErrorKind::NotFound.into()));
         }
 
-        let known = lock(&self.changed).get(path).cloned().flatten();
+        let known = self.changed.lock().get(path).cloned().flatten();
         Ok(known.unwrap_or_else(|| self.add(path, None)))
     }
 
@@ -51,7 +52,9 @@ impl ScratchFs {
             path: path.to_owned(),
             copy: Mutex::new(copy),
         });
-        lock(&self.changed).insert(path.to_owned(), Some(Arc::clone(&file)));
+        self.changed
+            .lock()
+            .insert(path.to_owned(), Some(Arc::clone(&file)));
         file
     }
 }
@@ -66,7 +69,7 @@ impl FileSystem for ScratchFs {
     }
 
     fn exists(&self, path: &Path) -> Result<bool> {
-        match lock(&self.changed).get(path) {
+        match self.changed.lock().get(path) {
             Some(file) => Ok(file.is_some()),
             None => self.original.exists(path),
         }
@@ -74,7 +77,7 @@ impl FileSystem for ScratchFs {
 
     fn list(&self, dir: &Path) -> Result<Vec<PathBuf>> {
         let mut paths = BTreeSet::from_iter(self.original.list(dir)?);
-        for (path, file) in &*lock(&self.changed) {
+        for (path, file) in &*self.changed.lock() {
             if file.is_none() {
                 paths.remove(path);
             } else if path.parent() == Some(dir) {
@@ -90,13 +93,13 @@ impl FileSystem for ScratchFs {
     }
 
     fn remove(&self, path: &Path) -> Result<()> {
-        lock(&self.changed).insert(path.to_owned(), None);
+        self.changed.lock().insert(path.to_owned(), None);
         Ok(())
     }
 
     fn hard_link(&self, from: &Path, to: &Path) -> Result<()> {
         let file = self.file(from)?;
-        lock(&self.changed).insert(to.to_owned(), Some(file));
+        self.changed.lock().insert(to.to_owned(), Some(file));
         Ok(())
     }
 
@@ -124,7 +127,7 @@ impl FileSystem for ScratchFs {
 impl ScratchFile {
     /// Calls `change` with the content, which it reads into memory at the first call.
     fn change(&self, change: impl FnOnce(&mut Vec<u8>)) -> Result<()> {
-        let mut copy = lock(&self.copy);
+        let mut copy = self.copy.lock();
         let content = match copy.take() {
             Some(content) => content,
             None => self.original.read(&self.path)?,
@@ -136,7 +139,7 @@ impl ScratchFile {
 
 impl File for ScratchFile {
     fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> Result<()> {
-        let Some(content) = &*lock(&self.copy) else {
+        let Some(content) = &*self.copy.lock() else {
             return self
                 .original
                 .open_to_read(&self.path)?
@@ -162,7 +165,7 @@ impl File for ScratchFile {
     }
 
     fn len(&self) -> Result<u64> {
-        match &*lock(&self.copy) {
+        match &*self.copy.lock() {
             Some(content) => Ok(content.len() as u64),
             None => self.original.open_to_read(&self.path)?.len(),
         }

@@ -31,10 +31,11 @@
 
 use std::cell::Cell;
 use std::ops::Range;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 use super::block::{BLOCK, Block, Blocks, LONG_VALUE_BYTES, LongValue, Used};
 use super::eviction::{BLOCK_COST, Entry, Eviction, Slot};
@@ -42,7 +43,6 @@ use super::format::CHECK_LEN;
 use super::index::{ValueLocation, Version};
 use super::segment::{Segment, SegmentSet, record_value, value_matches};
 use crate::Result;
-use crate::mutex::lock;
 use crate::pool::{MemoryPool, Part, uncounted};
 
 /// Maximum number of blocks that a value below [`LONG_VALUE_BYTES`] and its checksum can touch.
@@ -150,7 +150,7 @@ impl Cache {
     /// Evicts all blocks and values that were read. The allocator can reuse their memory for other
     /// purposes only if whole pages are free, so evicting some of them would not help.
     pub(super) fn clear(&self) {
-        lock(&self.eviction).clear();
+        self.eviction.lock().clear();
     }
 
     /// Returns the tables of `segment`, and creates them if necessary. The caller must not hold the
@@ -215,7 +215,7 @@ impl Cache {
         }
 
         let blocks = self.tables(segment);
-        let mut eviction = lock(&self.eviction);
+        let mut eviction = self.eviction.lock();
         let mut offset = offset as usize;
         while !bytes.is_empty() {
             let index = offset / BLOCK;
@@ -263,7 +263,7 @@ impl Cache {
         };
         let count = indexes.rfind(is_missing).unwrap_or(first) + 1 - first;
         let cost = count * BLOCK_COST;
-        if !allowance.spend(cost) || !lock(&self.eviction).count_miss_and_admit(cost) {
+        if !allowance.spend(cost) || !self.eviction.lock().count_miss_and_admit(cost) {
             return Ok(false);
         }
 
@@ -275,7 +275,7 @@ impl Cache {
         let buffer = &mut [0; MAX_SPANNED_BLOCKS * BLOCK][..len as usize];
         segment.read_at(buffer, offset)?;
 
-        let mut eviction = lock(&self.eviction);
+        let mut eviction = self.eviction.lock();
         for (index, content) in (first..).zip(buffer.chunks(BLOCK)) {
             let slot = &blocks.slots[index];
             match slot.load().as_ref() {
@@ -324,7 +324,7 @@ impl Cache {
             return Ok(bytes);
         }
 
-        let mut eviction = lock(&self.eviction);
+        let mut eviction = self.eviction.lock();
         if slot.load().is_none() && eviction.count_miss_and_admit(bytes.len()) {
             let len = bytes.len() as u32;
             eviction.add_read(entry(blocks, Slot::LongValue { index, len }));
@@ -466,7 +466,7 @@ mod tests {
     }
 
     fn entries(cache: &Cache) -> usize {
-        lock(&cache.eviction).len()
+        cache.eviction.lock().len()
     }
 
     #[test]
@@ -612,7 +612,7 @@ mod tests {
         let (fs, _) = disk();
         let segment = segment(&fs, 1);
         let cache = cache_of(2 * MAX_SPARED * BLOCK_COST);
-        let capacity = 2 * MAX_SPARED - lock(&cache.eviction).max_written_blocks();
+        let capacity = 2 * MAX_SPARED - cache.eviction.lock().max_written_blocks();
 
         let values = spread(&segment, capacity as u8 + 1);
         let (last, used) = values.split_last().unwrap();

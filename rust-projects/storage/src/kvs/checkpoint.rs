@@ -17,7 +17,6 @@ use super::shared::EngineInner;
 use super::write::CommitMode;
 use super::{IDENTITY, Options};
 use crate::file::{File, FileSystem};
-use crate::mutex::lock;
 use crate::{Error, Identity, Result, log};
 
 /// Ends the log in a new copy of a directory, so that [`super::verify`] can later tell damage from
@@ -85,9 +84,9 @@ impl EngineInner {
             return Err(Error::io("write a checkpoint to", dir, source));
         }
 
-        let _checkpointing = lock(&self.checkpointing);
+        let _checkpointing = self.checkpointing.lock();
         // Compaction must not replace segments while their files are being linked.
-        let _housekeeping = lock(&self.housekeeping);
+        let _housekeeping = self.housekeeping.lock();
         let active = Arc::clone(&self.writer.lock().active);
         self.commit(CommitMode::ForceSync)?;
 

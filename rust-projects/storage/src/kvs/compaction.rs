@@ -31,7 +31,6 @@ use super::reserve::Purpose;
 use super::segment::{self, PinnedRecords, Segment};
 use super::shared::{EngineInner, Writer};
 use super::write::CommitMode;
-use crate::mutex::lock;
 use crate::{Error, Result};
 
 /// Number of records that compaction handles at a time, for example each time it takes the writer's
@@ -77,8 +76,8 @@ impl EngineInner {
     /// the speed and can cancel the work.
     pub(super) fn compact(&self, activity: Activity, pace: Pace<'_>) -> Result<bool> {
         // Let a waiting checkpoint go first.
-        drop(lock(&self.checkpointing));
-        let mut replaced = lock(&self.housekeeping);
+        drop(self.checkpointing.lock());
+        let mut replaced = self.housekeeping.lock();
         // Removing the files may have failed after an earlier compaction: try again.
         self.remove_replaced(&mut replaced)?;
 
@@ -163,7 +162,7 @@ impl EngineInner {
         let capacity = victims.iter().map(|victim| victim.live_bytes()).sum();
 
         // Keep the log from taking the space that the reserve releases.
-        let _rotation = lock(&self.rotation);
+        let _rotation = self.rotation.lock();
         self.reserve.retry(Purpose::Compaction, || {
             let id = self.next_segment.fetch_add(1, Ordering::Relaxed);
             Output::create(
@@ -212,7 +211,7 @@ impl EngineInner {
 
         if is_wasteful {
             self.check_poison()?;
-            self.rotate(&lock(&self.rotation), Purpose::Essential, 0)?;
+            self.rotate(&self.rotation.lock(), Purpose::Essential, 0)?;
             self.commit(CommitMode::ByPolicy)?;
         }
         Ok(())
@@ -710,7 +709,7 @@ mod tests {
                 started.call_once(|| {
                     scope.spawn(|| engine.checkpoint("/copy".as_ref()).unwrap());
                     let began = std::time::Instant::now();
-                    while shared.checkpointing.try_lock().is_ok() {
+                    while shared.checkpointing.try_lock().is_some() {
                         assert!(began.elapsed().as_secs() < 60, "no checkpoint began");
                         std::thread::yield_now();
                     }
@@ -736,7 +735,7 @@ mod tests {
         let shared = &engine.shared;
         for _ in 0..20 {
             engine.put(b"key", b"value").unwrap();
-            let rotation = lock(&shared.rotation);
+            let rotation = shared.rotation.lock();
             shared.rotate(&rotation, Purpose::Growth, 0).unwrap();
         }
         shared.commit(super::CommitMode::ByPolicy).unwrap();

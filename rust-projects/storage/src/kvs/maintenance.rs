@@ -14,7 +14,6 @@ use super::segment::Segment;
 use super::shared::EngineInner;
 use super::signal::BUSY_READS;
 use super::write::CommitMode;
-use crate::mutex::lock;
 use crate::{Error, Result, SyncPolicy};
 
 /// Interval at which the maintenance thread looks for work.
@@ -134,7 +133,7 @@ fn run(shared: &EngineInner) {
         } else if Instant::now() >= next_scrub {
             next_scrub = Instant::now() + scrubber.step(shared);
         }
-        *lock(&shared.maintenance_error) = outcome.err().map(|error| error.to_string());
+        *shared.maintenance_error.lock() = outcome.err().map(|error| error.to_string());
     }
 }
 
@@ -252,7 +251,7 @@ impl EngineInner {
                 break;
             }
 
-            let _housekeeping = lock(&self.housekeeping);
+            let _housekeeping = self.housekeeping.lock();
             let files = &*self.options.files;
             // Compaction may have removed the segment in the meantime.
             let is_removed = !files.exists(&segment.path)?;
@@ -385,7 +384,7 @@ mod tests {
         };
         let engine = LogEngine::open(Path::new("/data"), options).unwrap();
         // A checkpoint holds this lock while it copies segments.
-        let _housekeeping = lock(&engine.shared.housekeeping);
+        let _housekeeping = engine.shared.housekeeping.lock();
         let deadline = Instant::now() + test_support::DEADLINE;
         for syncs in 1..=3 {
             engine.put(b"key", b"value").unwrap();

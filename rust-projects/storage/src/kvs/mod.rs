@@ -84,10 +84,11 @@ mod write;
 
 use std::path::Path;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Instant;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 pub use checkpoint::seal_copy;
 #[doc(hidden)]
@@ -118,7 +119,6 @@ use self::signal::Signal;
 use self::snapshot::Registry;
 use self::write::CommitMode;
 use crate::file::{DirLock, FileSystem};
-use crate::mutex::lock;
 use crate::{
     Batch, Checkpoint, Direction, Durability, Engine, EngineKind, Entries, Error, Identity,
     KeyRange, Keys, Limits, Reader, Result, Seq, Snapshots, SyncPolicy, Usage,
@@ -219,7 +219,7 @@ impl LogEngine {
         let segments = shared.segments.all();
         let oldest_snapshot = shared.snapshots.oldest();
         let pinned = counters.pinned_bytes.load(Ordering::Relaxed);
-        let failure = lock(&shared.maintenance_error).clone();
+        let failure = shared.maintenance_error.lock().clone();
 
         let writer = shared.writer.lock();
         let keys = counters.keys.load(Ordering::Relaxed) - writer.cleared_keys;
@@ -253,7 +253,7 @@ impl LogEngine {
 
     /// Returns the latest [`Error::Corrupt`] that a read, compaction or scrubbing has found.
     pub fn damage(&self) -> Option<Error> {
-        lock(&self.shared.damage).clone()
+        self.shared.damage.lock().clone()
     }
 
     /// Adapts [`Options::shared_reserve`] to the amount of data in this engine.
@@ -438,7 +438,7 @@ struct Closer {
 
 impl Closer {
     fn close(&self) -> Result<()> {
-        drop(lock(&self.background).take());
+        drop(self.background.lock().take());
         let shared = &self.shared;
         if shared.poison.get().is_some() {
             return shared.check_poison();
@@ -453,7 +453,7 @@ impl Closer {
             let _ = write_hint(files, &last, &shared.reserve);
         }
 
-        drop(lock(&shared.dir_lock).take());
+        drop(shared.dir_lock.lock().take());
         Ok(())
     }
 }

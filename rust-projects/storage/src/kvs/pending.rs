@@ -5,15 +5,15 @@
 //! its sequence number. Readers of acknowledged data never use the ring, so they never wait for the
 //! lock of a slot.
 
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 
 use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::index::Version;
 use super::invariant::invariant;
 use super::segment::Segment;
 use crate::Seq;
-use crate::mutex::lock;
 
 /// A frame that is not in its file yet.
 #[derive(Debug)]
@@ -51,7 +51,7 @@ impl Ring {
     }
 
     fn slot(&self, seq: Seq) -> MutexGuard<'_, Option<Arc<PendingFrame>>> {
-        lock(&self.slots[(seq % Self::FRAMES) as usize])
+        self.slots[(seq % Self::FRAMES) as usize].lock()
     }
 
     pub(super) fn put(&self, frame: Arc<PendingFrame>) {

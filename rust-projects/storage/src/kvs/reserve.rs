@@ -13,11 +13,12 @@
 //! data grow. Compaction frees what the others write, so their shares always return.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+
+use parking_lot::Mutex;
 
 use crate::file::FileSystem;
-use crate::mutex::lock;
 use crate::{Batch, Error, Op, Result};
 
 /// Name of the file in the data directory.
@@ -144,7 +145,7 @@ impl Reserve {
 
     /// Returns the number of reserved bytes that a write with this purpose may use.
     pub fn usable_bytes(&self, purpose: Purpose) -> u64 {
-        lock(&self.state).usable_bytes(purpose)
+        self.state.lock().usable_bytes(purpose)
     }
 
     /// Returns whether a write with this purpose may use the space that is free or allocated. The
@@ -165,7 +166,7 @@ impl Reserve {
 
         // Segments from an earlier run may be larger than new ones. Reserve space for them until
         // they are compacted.
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         let kept = match state.base_bytes {
             0 => largest,
             before => largest.min(before),
@@ -182,7 +183,7 @@ impl Reserve {
 
     /// Takes back the space that a compaction has used, after its files were removed.
     pub(super) fn end_compaction(&self) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         if std::mem::take(&mut state.lent_bytes) > 0 {
             // The next call of `resize` tries again.
             let _ = self.fill(&mut state);
@@ -263,18 +264,18 @@ impl Reserve {
         let is_full = |result: &Result<T>| matches!(result, Err(Error::DiskFull { .. }));
         let mut result = write();
         if is_full(&result) {
-            lock(&self.state).users += 1;
+            self.state.lock().users += 1;
             while is_full(&result) && self.release(purpose) {
                 result = write();
             }
-            lock(&self.state).users -= 1;
+            self.state.lock().users -= 1;
         }
         result
     }
 
     /// Frees a small part of the reserve. Returns false if nothing can be freed for this purpose.
     fn release(&self, purpose: Purpose) -> bool {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         let rest = state.bytes - state.usable_bytes(purpose).min(state.step());
         let shrink = || self.files.open(&self.path)?.set_len(rest);
         if rest == state.bytes || shrink().is_err() {

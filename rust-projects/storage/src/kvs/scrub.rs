@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use super::segment::unreadable_as_damage;
 use super::shared::EngineInner;
-use crate::mutex::lock;
 use crate::{Direction, KeyRange};
 
 /// Time between the start of the engine and the first step, and between two steps.
@@ -59,7 +58,7 @@ impl Scrubber {
         let segments = engine.segments.all();
         if !self.found_damage && !segments.iter().any(|segment| segment.is_damaged()) {
             // Clients have overwritten or deleted the values that an earlier pass found damaged.
-            *lock(&engine.damage) = None;
+            *engine.damage.lock() = None;
         }
         *self = Self::new();
         PASS_PAUSE

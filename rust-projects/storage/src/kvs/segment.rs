@@ -2,11 +2,12 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 use super::block::Blocks;
 use super::format::{
@@ -16,7 +17,6 @@ use super::index::Version;
 use super::invariant::invariant;
 use crate::file::{self, File, FileSystem};
 use crate::log::{self, Piece, Pieces, salt};
-use crate::mutex::lock;
 use crate::{Error, Result, Seq};
 
 pub use crate::log::Damage;
@@ -236,7 +236,9 @@ impl Segment {
 
     /// Returns whether background work has recently found this segment damaged.
     pub(super) fn is_damaged(&self) -> bool {
-        lock(&self.damaged_at).is_some_and(|at| at.elapsed() < DAMAGE_PAUSE)
+        self.damaged_at
+            .lock()
+            .is_some_and(|at| at.elapsed() < DAMAGE_PAUSE)
     }
 
     pub(super) fn is_sealed(&self) -> bool {

@@ -11,7 +11,6 @@ use super::segment::{read_readable, segment_id, segment_path};
 use super::shared::EngineInner;
 use crate::file::FileSystem;
 use crate::identity::UPGRADED_FORMAT;
-use crate::mutex::lock;
 use crate::{Error, Identity, Result};
 
 /// Describes a result of [`missing`], for error messages and reports.
@@ -86,7 +85,7 @@ impl EngineInner {
     /// Writes the list of segments if it has changed. If the disk has no space for it, empties the
     /// old list.
     pub(super) fn list_segments(&self) -> Result<()> {
-        let mut listed = lock(&self.listed);
+        let mut listed = self.listed.lock();
         let ids: Vec<_> = self
             .segments
             .all()

@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Condvar, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Instant;
+
+use parking_lot::{Condvar, Mutex};
 
 use super::cache::Cache;
 use super::clearing::Clearings;
@@ -20,7 +22,6 @@ use super::segment::{Segment, SegmentSet, unreadable_as_damage};
 use super::signal::Signal;
 use super::snapshot::Registry;
 use crate::file::DirLock;
-use crate::mutex::lock;
 use crate::pool::Yielding;
 use crate::{Error, Result, Seq, Usage};
 
@@ -339,7 +340,7 @@ impl EngineInner {
     pub(super) fn skip_if_damaged(&self, segment: &Segment, error: Error) -> Error {
         let error = unreadable_as_damage(error, 0);
         if self.record_damage(&error) {
-            *lock(&segment.damaged_at) = Some(Instant::now());
+            *segment.damaged_at.lock() = Some(Instant::now());
         }
         error
     }
@@ -349,7 +350,7 @@ impl EngineInner {
     #[cold]
     pub(super) fn record_damage(&self, error: &Error) -> bool {
         if error.is_damage() {
-            *lock(&self.damage) = Some(unreadable_as_damage(error.clone(), 0));
+            *self.damage.lock() = Some(unreadable_as_damage(error.clone(), 0));
         }
         error.is_damage()
     }

@@ -1,10 +1,9 @@
 //! The flags through which readers and writers inform the background threads.
 
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
-use crate::mutex::lock;
+use parking_lot::{Condvar, Mutex};
 
 /// Number of point reads in one round of maintenance from which the engine is not idle.
 pub(super) const BUSY_READS: u32 = 1000;
@@ -29,7 +28,7 @@ impl Signal {
     pub(super) fn raise(&self, flag: &AtomicBool) {
         // No lock is needed if the flag is already set.
         if !flag.load(Ordering::Acquire) {
-            let _guard = lock(&self.mutex);
+            let _guard = self.mutex.lock();
             flag.store(true, Ordering::Release);
             self.changed.notify_all();
         }
@@ -53,11 +52,9 @@ impl Signal {
     /// must stop.
     pub(super) fn wait_for(&self, flag: &AtomicBool, time: Duration) -> bool {
         let is_idle = || !self.is_stopping() && !flag.load(Ordering::Acquire);
-        let guard = lock(&self.mutex);
-        let _guard = self
-            .changed
-            .wait_timeout_while(guard, time, |()| is_idle())
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut guard = self.mutex.lock();
+        self.changed
+            .wait_while_for(&mut guard, |()| is_idle(), time);
         !self.is_stopping()
     }
 

@@ -5,11 +5,11 @@
 //! use the registry.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
+
+use parking_lot::Mutex;
 
 use super::index::Positions;
 use crate::Seq;
-use crate::mutex::lock;
 
 /// The positions of open snapshots and running scans.
 #[derive(Debug, Default)]
@@ -21,14 +21,14 @@ impl Registry {
     /// Registers a reader at the position that `position` returns, and returns this position. Calls
     /// `position` under the lock, so that no version is dropped that the new reader needs.
     pub(super) fn register(&self, position: impl FnOnce() -> Seq) -> Seq {
-        let mut open = lock(&self.open);
+        let mut open = self.open.lock();
         let seq = position();
         *open.entry(seq).or_default() += 1;
         seq
     }
 
     pub(super) fn release(&self, seq: Seq) {
-        let mut open = lock(&self.open);
+        let mut open = self.open.lock();
         if let Some(count) = open.get_mut(&seq) {
             *count -= 1;
             if *count == 0 {
@@ -40,7 +40,7 @@ impl Registry {
     /// Returns all positions at which readers read or may start to read. `visible` returns the
     /// position at which a new reader starts; it is called under the lock.
     pub(super) fn positions(&self, visible: impl FnOnce() -> Seq) -> Positions {
-        let open = lock(&self.open);
+        let open = self.open.lock();
         Positions {
             visible: visible(),
             open: open.keys().copied().collect(),
@@ -48,10 +48,10 @@ impl Registry {
     }
 
     pub(super) fn oldest(&self) -> Option<Seq> {
-        lock(&self.open).first_key_value().map(|(&seq, _)| seq)
+        self.open.lock().first_key_value().map(|(&seq, _)| seq)
     }
 
     pub(super) fn count(&self) -> usize {
-        lock(&self.open).values().sum()
+        self.open.lock().values().sum()
     }
 }

@@ -1,7 +1,9 @@
 //! The write path: batches are applied immediately and committed in groups.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, MutexGuard, PoisonError};
+
+use parking_lot::MutexGuard;
 
 use super::apply::WriteInput;
 use super::format::{FRAME_LEN, HEADER_LEN};
@@ -11,7 +13,6 @@ use super::read::{Position, View};
 use super::reserve::Purpose;
 use super::segment::Segment;
 use super::shared::{Committer, EngineInner};
-use crate::mutex::lock;
 use crate::{Error, Result, Seq, SyncPolicy};
 
 /// Minimum length in bytes of a frame whose buffer is reused after the write. Large allocations are
@@ -102,7 +103,7 @@ impl EngineInner {
     /// last of these batches.
     pub(super) fn commit(&self, mode: CommitMode) -> Result<Seq> {
         let syncs_always = self.options.sync == SyncPolicy::Always;
-        let mut committer = lock(&self.committer);
+        let mut committer = self.committer.lock();
         self.check_poison()?;
 
         // Hold the writer's lock only briefly, so that the next group can form during the I/O.
@@ -170,7 +171,7 @@ impl EngineInner {
     pub(super) fn finish(&self) -> Result<Option<Arc<Segment>>> {
         // Hold the locks of the committer and the writer until the end, so that no frame of another
         // thread follows the footer.
-        let mut committer = lock(&self.committer);
+        let mut committer = self.committer.lock();
         let mut writer = self.writer.lock();
         self.check_poison()?;
 
@@ -209,7 +210,7 @@ impl EngineInner {
 
     /// Syncs the data that the policies `Interval` and `Never` have left unsynced.
     pub(super) fn sync_behind(&self) {
-        let last = lock(&self.committer).last.clone();
+        let last = self.committer.lock().last.clone();
         if let Some(segment) = last {
             // A failure poisons the engine; callers see the error on their next write.
             let _ = self.sync_segment(&segment);
@@ -218,7 +219,7 @@ impl EngineInner {
 
     /// Syncs a segment if it has unsynced bytes. A failure poisons the engine.
     fn sync_segment(&self, segment: &Segment) -> Result<()> {
-        let _syncing = lock(&self.syncing);
+        let _syncing = self.syncing.lock();
         self.check_poison()?;
         if segment.unsynced() > 0 {
             segment.sync().map_err(|error| self.poison(&error))?;
@@ -230,7 +231,7 @@ impl EngineInner {
     /// Ends a segment with a durable footer, which contains the sequence number `seq`. A failure
     /// poisons the engine.
     fn seal_segment(&self, segment: &Segment, seq: Seq) -> Result<()> {
-        let _syncing = lock(&self.syncing);
+        let _syncing = self.syncing.lock();
         self.check_poison()?;
         if !segment.is_sealed() {
             segment.seal(seq).map_err(|error| self.poison(&error))?;
@@ -313,13 +314,9 @@ impl EngineInner {
     fn wait_for(&self, seq: Seq) -> Result<()> {
         loop {
             {
-                let mut is_committing = lock(&self.group.is_committing);
+                let mut is_committing = self.group.is_committing.lock();
                 while *is_committing && self.visible() < seq {
-                    is_committing = self
-                        .group
-                        .done
-                        .wait(is_committing)
-                        .unwrap_or_else(PoisonError::into_inner);
+                    self.group.done.wait(&mut is_committing);
                 }
                 if self.visible() >= seq {
                     return Ok(());
@@ -328,7 +325,7 @@ impl EngineInner {
             }
 
             let committed = self.commit(CommitMode::ByPolicy);
-            *lock(&self.group.is_committing) = false;
+            *self.group.is_committing.lock() = false;
             self.group.done.notify_all();
 
             // If a concurrent close has already made the batch durable, ignore the error: it only
@@ -350,7 +347,7 @@ impl EngineInner {
     /// Allocates disk space for a frame of `len` bytes: in the active segment or, if that is full,
     /// in a new one.
     fn make_room(&self, purpose: Purpose, len: u64) -> Result<()> {
-        let rotation = lock(&self.rotation);
+        let rotation = self.rotation.lock();
         // Refill the reserve before this write takes free space.
         self.refill_reserve(purpose)?;
 

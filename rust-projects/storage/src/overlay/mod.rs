@@ -30,9 +30,9 @@ use std::cell::RefCell;
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 use crate::{Direction, Entries, KeyRange, Keys, Op, Reader, Result, Usage};
 pub(crate) use range_set::RangeSet;
@@ -208,7 +208,7 @@ impl<'a> Overlay<'a> {
                 Op::DeleteRange { range } => {
                     let usage = self.usage.get_mut();
                     usage.retain(|&column, _| !may_overlap(range, column));
-                    lock(&self.hidden).insert(range);
+                    self.hidden.lock().insert(range);
                     self.changes.delete_range(range);
                 }
             }
@@ -268,7 +268,7 @@ impl<'a> Overlay<'a> {
             return open(range);
         }
 
-        let parts = lock(&self.hidden).cut_from(range, direction, MAX_JUMPS);
+        let parts = self.hidden.lock().cut_from(range, direction, MAX_JUMPS);
         let scans: Vec<_> = parts.iter().map(open).collect();
         let mut items = scans.into_iter().flatten();
         let mut runs = RunFinder {
@@ -319,7 +319,7 @@ impl RunFinder<'_> {
                 Direction::Forward => run.end = at_key.clone(),
                 Direction::Reverse => run.start = at_key.clone(),
             }
-            lock(self.hidden).insert(&run);
+            self.hidden.lock().insert(&run);
         }
 
         match self.direction {
@@ -332,7 +332,7 @@ impl RunFinder<'_> {
         if let Some(run) = self.rest.take()
             && self.deleted_keys >= MIN_RUN_KEYS
         {
-            lock(self.hidden).insert(&run);
+            self.hidden.lock().insert(&run);
         }
     }
 }
@@ -487,11 +487,6 @@ fn merge<'a, T: Send + 'a>(
         }
         pending.next().map(Ok)
     }))
-}
-
-/// Ignores poisoning: every subset of the hidden ranges gives the right results.
-fn lock(hidden: &Mutex<RangeSet>) -> MutexGuard<'_, RangeSet> {
-    hidden.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Returns false if no key in `range` begins with the byte `column`.

@@ -10,8 +10,8 @@ use resp::Reply;
 use resp_server::{Backend, Client, Executed, Memory, ServerInfo};
 use storage::Seq;
 
+use super::Store;
 use super::locked_store::{LockedStore, Reads, RetryReason, SHORT_SCRIPT_TIME};
-use super::{Store, lock};
 
 /// A turn ends when its replies or its reads have these sizes in bytes, or after this time.
 const TURN_REPLY_BYTES: usize = 1 << 20;
@@ -291,7 +291,7 @@ impl Backend for LocalBackend {
 
     fn unwatch(&mut self, watches: &[Watch]) {
         if let Ok(_gate_guard) = self.store.gate.try_read() {
-            lock(&self.store.state).executor.unwatch(watches);
+            self.store.state.lock().executor.unwatch(watches);
         }
     }
 }

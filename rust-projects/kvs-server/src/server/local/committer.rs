@@ -17,12 +17,13 @@
 //! retry.
 
 use std::future::poll_fn;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Poll, Waker};
 use std::thread::{self, JoinHandle, Thread};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use resp_server::prometheus::Durations;
 use storage::{Durability, Seq, SyncPolicy};
 use tokio::sync::Notify;
@@ -128,10 +129,6 @@ impl Committer {
         self.engine.acknowledged() >= position
     }
 
-    fn waiting(&self) -> MutexGuard<'_, Vec<Waiter>> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Waits until all changes up to `position` are as durable as the sync policy promises. Other
     /// connections execute their pending requests first, so that one commit covers all of them.
     /// `requests` is the number of replies that the caller holds back.
@@ -156,7 +153,7 @@ impl Committer {
         self.wanted.notify_one();
         poll_fn(|context| {
             // Lock before the checks, so that a commit that ends in between is not missed.
-            let mut waiting = self.waiting();
+            let mut waiting = self.waiting.lock();
             if self.has_acknowledged(position) {
                 return Poll::Ready(Ok(()));
             }
@@ -192,11 +189,11 @@ impl Committer {
                 while needs_commit() {
                     self.committed.notified().await;
                 }
-                last_group_size = self.waiting().len();
+                last_group_size = self.waiting.lock().len();
                 last_duration = began.elapsed();
             }
 
-            let mut waiting = self.waiting();
+            let mut waiting = self.waiting.lock();
             let acknowledged = self.engine.acknowledged();
             let has_failed = self.has_failed();
             let ended =
@@ -222,7 +219,7 @@ impl Committer {
                 grew_at = now;
             }
             // A waiting connection adds no requests, even if it had more in the last group.
-            let is_complete = self.waiting().len() >= expected;
+            let is_complete = self.waiting.lock().len() >= expected;
             if is_complete || now - began >= limit || now - grew_at >= limit / 8 {
                 break;
             }
@@ -230,7 +227,8 @@ impl Committer {
     }
 
     fn waiting_requests(&self) -> usize {
-        self.waiting().iter().map(|waiter| waiter.requests).sum()
+        let waiting = self.waiting.lock();
+        waiting.iter().map(|waiter| waiter.requests).sum()
     }
 
     /// Starts to make the applied changes durable, without waiting for the result.

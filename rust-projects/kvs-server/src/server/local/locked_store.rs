@@ -1,18 +1,18 @@
 //! The work under the lock of the [`Store`].
 
 use std::cell::RefCell;
-use std::sync::MutexGuard;
 use std::time::Duration;
 
 use commands::clock::StoreTime;
 use executor::{Budget, Effects, Error, Executor, Request, Result};
+use parking_lot::MutexGuard;
 use resp::Reply;
 use storage::{Reader, Seq};
 
+use super::Store;
 use super::clock::ClockUpdater;
 use super::damage::DamagedAsEmpty;
 use super::pending::{PendingChanges, PendingReader};
-use super::{Store, lock};
 
 /// Maximum time for a script on a thread that serves connections.
 pub(super) const SHORT_SCRIPT_TIME: Duration = Duration::from_millis(50);
@@ -74,7 +74,7 @@ pub(super) struct LockedStore<'a> {
 impl<'a> LockedStore<'a> {
     /// Begins a turn on a thread that serves connections.
     pub(super) fn new(store: &'a Store) -> Self {
-        let mut state = lock(&store.state);
+        let mut state = store.state.lock();
         state.pending.get_mut().clear();
 
         let settings = store.host.clients.settings().data();

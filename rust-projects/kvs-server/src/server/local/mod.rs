@@ -23,13 +23,14 @@ mod snapshot_reads;
 #[cfg(test)]
 mod tests;
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use commands::eviction::Policy;
 use commands::{LocalState, keyspace};
 use executor::{Budget, EXPIRY_INTERVAL, Executor, Request, RunningScripts, View};
+use parking_lot::Mutex;
 use resp_server::{Client, Clients};
 use storage::pool::Reservation;
 use storage::{EngineKind, Limits};
@@ -99,10 +100,10 @@ impl Data for Store {
     fn close(&self) -> Result<(), ServerError> {
         // Do not wait for a script that has not noticed its end.
         if let Ok(_gate_guard) = self.gate.try_read() {
-            lock(&self.state).time.save();
+            self.state.lock().time.save();
         }
 
-        self.host.committer.stop(lock(&self.committing).take());
+        self.host.committer.stop(self.committing.lock().take());
         let synced = self.host.committer.sync();
         synced.map_err(|unknown| ServerError::NotSynced(unknown.to_string()))
     }
@@ -250,9 +251,4 @@ pub(super) fn budget(config: &Config, engine: Limits) -> Budget {
         ..engine
     };
     Budget::within(config.clients.client_memory_bytes(), limits)
-}
-
-/// Ignores poisoning: the next turn discards everything that a panic has left unfinished.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,12 +1,11 @@
 //! The messages for subscribers that wait for the commit of their requests.
 
 use std::collections::VecDeque;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
+use parking_lot::Mutex;
 use storage::Seq;
 
-use super::lock;
 use crate::server::host::ServerHost;
 
 #[derive(Default)]
@@ -22,7 +21,7 @@ impl Outbox {
     #[inline]
     pub(super) fn add(&self, position: Seq, messages: Vec<u8>) {
         if !messages.is_empty() {
-            let mut queue = lock(&self.queue);
+            let mut queue = self.queue.lock();
             queue.push_back((position, messages));
             self.has_messages.store(true, Relaxed);
         }
@@ -30,14 +29,14 @@ impl Outbox {
 
     /// Returns the position that the newest message waits for.
     pub(super) fn last_position(&self) -> Option<Seq> {
-        lock(&self.queue).back().map(|&(position, _)| position)
+        self.queue.lock().back().map(|&(position, _)| position)
     }
 
     /// Passes the messages of committed requests to the subscribers.
     #[inline]
     pub(super) fn flush(&self, host: &ServerHost) {
         if self.has_messages.load(Relaxed) {
-            let mut queue = lock(&self.queue);
+            let mut queue = self.queue.lock();
             while let Some((_, messages)) =
                 queue.pop_front_if(|(position, _)| host.committer.has_acknowledged(*position))
             {

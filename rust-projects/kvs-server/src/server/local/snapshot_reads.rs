@@ -15,8 +15,8 @@ use resp_server::{Client, Memory};
 use storage::{Reader, Seq};
 use tokio::sync::Semaphore;
 
+use super::Store;
 use super::damage::DamagedAsEmpty;
-use super::{Store, lock};
 
 /// The pool for long reads.
 pub(super) struct ReaderPool {
@@ -78,7 +78,7 @@ impl Store {
 
     async fn snapshot(&self) -> Option<Snapshot> {
         let _gate_guard = self.gate.read().await;
-        let _state = lock(&self.state);
+        let _state = self.state.lock();
         if self.host.committer.has_failed() {
             return None;
         }

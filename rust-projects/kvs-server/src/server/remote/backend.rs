@@ -1,7 +1,7 @@
 //! Passes the requests of one connection to the scheduler, and runs the transactions.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Arc, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,7 +12,7 @@ use resp_server::{Backend, Executed, Refusal, ServerInfo, Session};
 use tokio::time::{Instant, sleep};
 
 use super::Store;
-use super::scheduler::{Group, Job, Scheduler};
+use super::scheduler::{Group, Job};
 use super::transaction::{self, JobOutcome, Lane, error_reply};
 
 /// Maximum number of requests in one job.
@@ -102,7 +102,7 @@ impl RemoteBackend {
 
         loop {
             let (job, outcome) = Job::new(&requests[..count], group, deadline);
-            if scheduler(store).push(job) {
+            if store.scheduler.lock().push(job) {
                 start_transactions(store);
             }
             let obstacle = match outcome.await {
@@ -193,21 +193,17 @@ fn strings_in(reply: Reply) -> Vec<Bytes> {
     }
 }
 
-fn scheduler(store: &Store) -> MutexGuard<'_, Scheduler> {
-    store
-        .scheduler
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner)
-}
-
 /// Starts all transactions that can run now, each on a thread that may block.
 fn start_transactions(store: &Arc<Store>) {
-    for (jobs, permit) in std::iter::from_fn(|| scheduler(store).start()) {
+    for (jobs, permit) in std::iter::from_fn(|| store.scheduler.lock().start()) {
         let store = Arc::clone(store);
         tokio::task::spawn_blocking(move || {
             // A panic must not keep the keys for ever.
             let left_over = catch_unwind(AssertUnwindSafe(|| serve(&store, jobs, permit.group)));
-            scheduler(&store).finish(permit, left_over.unwrap_or_default());
+            store
+                .scheduler
+                .lock()
+                .finish(permit, left_over.unwrap_or_default());
             start_transactions(&store);
         });
     }

@@ -7,13 +7,14 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use commands::clock::StoreTime;
 use commands::keyspace::{self, ExpiryList};
 use executor::Request;
+use parking_lot::Mutex;
 use resp::Reply;
 use storage::{Batch, Direction, Reader, Result};
 use storage_tikv::Changes;
@@ -36,16 +37,19 @@ const STEP_COLLECTIONS: usize = 64;
 
 /// The engine keys of the garbage records that this server will reclaim.
 #[derive(Default)]
-pub(super) struct Garbage(Mutex<BTreeSet<Bytes>>);
+pub(super) struct Garbage {
+    keys: Mutex<BTreeSet<Bytes>>,
+}
 
 impl Garbage {
-    fn keys(&self) -> MutexGuard<'_, BTreeSet<Bytes>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    fn next_step(&self) -> Vec<Bytes> {
+        let keys = self.keys.lock();
+        keys.iter().take(STEP_COLLECTIONS).cloned().collect()
     }
 
     pub(super) fn add<'a>(&self, keys: impl Iterator<Item = &'a Bytes>) {
         for key in keys {
-            self.keys().insert(key.clone());
+            self.keys.lock().insert(key.clone());
         }
     }
 }
@@ -109,7 +113,7 @@ fn ms_between(since: StoreTime, now: StoreTime, overlap: Duration) -> u64 {
 /// Deletes the records of the collections in [`Store::garbage`].
 fn reclaim(store: &Store) -> Result<()> {
     loop {
-        let keys = Vec::from_iter(store.garbage.keys().iter().take(STEP_COLLECTIONS).cloned());
+        let keys = store.garbage.next_step();
         if keys.is_empty() {
             return Ok(());
         }
@@ -120,7 +124,7 @@ fn reclaim(store: &Store) -> Result<()> {
             Ok::<_, storage::Error>((has_more, Changes::of(&batch, view)?))
         })?;
         if !has_more {
-            store.garbage.keys().retain(|key| !keys.contains(key));
+            store.garbage.keys.lock().retain(|key| !keys.contains(key));
         }
     }
 }

@@ -22,7 +22,7 @@ mod scanned;
 mod scheduler;
 mod transaction;
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use commands::clock::StoreTime;
@@ -30,6 +30,7 @@ use commands::{LocalState, keyspace};
 use executor::{Budget, RunningScripts};
 use maintenance::Garbage;
 use monitoring::Metrics;
+use parking_lot::Mutex;
 use relay::Relay;
 use resp_server::{Client, Clients, ServerInfo};
 use scheduler::Scheduler;

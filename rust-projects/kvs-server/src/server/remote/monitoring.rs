@@ -1,8 +1,8 @@
 //! The metrics and the health check of a server with `--store`.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use resp_server::http::{Monitored, Status};
 use resp_server::prometheus::{Counter, Durations, Page};
 use resp_server::values;
@@ -42,33 +42,29 @@ struct Latest {
 }
 
 impl Metrics {
-    fn latest(&self) -> MutexGuard<'_, Latest> {
-        self.latest.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Counts a request that `peer` has just answered.
     pub(super) fn observe_request(&self, peer: Peer, duration: Duration) {
         let now = Some(Instant::now());
         match peer {
             Peer::Driver => {
                 self.driver_durations.observe(duration);
-                self.latest().driver_answered = now;
+                self.latest.lock().driver_answered = now;
             }
             Peer::Store => {
                 self.store_durations.observe(duration);
-                self.latest().store_answered = now;
+                self.latest.lock().store_answered = now;
             }
         }
     }
 
     pub(super) fn set_safe_point_age(&self, age: Duration) {
-        self.latest().safe_point_age = Some(age);
+        self.latest.lock().safe_point_age = Some(age);
     }
 
     /// Fails if the server is cut off from the cluster. A single region without a leader does not
     /// count, because no other server could serve it either.
     fn check_health(&self) -> Result<(), String> {
-        let latest = self.latest();
+        let latest = self.latest.lock();
         for (peer, answered) in [
             ("the placement driver", latest.driver_answered),
             ("any store", latest.store_answered),
@@ -97,7 +93,7 @@ impl Monitored for Store {
             counter "kvs_store_unknown_outcomes_total" "Failed transactions that may have committed." = metrics.unknown_outcomes.get();
             counter "kvs_expired_keys_total" "Expired keys that were removed in the background, or after writes of keys with a TTL." = metrics.expired_keys.get();
         }
-        if let Some(age) = metrics.latest().safe_point_age {
+        if let Some(age) = metrics.latest.lock().safe_point_age {
             values! { page;
                 gauge "kvs_store_safe_point_age_seconds" "Time by which the safe point of garbage collection lies behind the cluster's clock." = age.as_secs_f64();
             }

@@ -10,12 +10,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::{from_fn, once};
 use std::ops::Range;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use commands::remote::{self, ExactScan, Segment};
 use commands::{Database, keyspace};
+use parking_lot::Mutex;
 use storage::{Direction, Entries, Error, KeyRange, Keys, Reader, Result, Usage};
 use storage_tikv::{CachedView, MAX_BATCH_KEYS, MAX_KEY_BYTES, View};
 
@@ -98,10 +98,6 @@ impl<'a> TransactionReader<'a> {
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns the value of `key`, without counting the key as read.
     pub(super) fn fetch(&self, key: &Bytes) -> Result<Option<Bytes>> {
         let value = self.fetch_value(key)?;
@@ -123,25 +119,25 @@ impl<'a> TransactionReader<'a> {
         self.store.metrics.reads.inc();
         let began = Instant::now();
         let value = self.values.get(key);
-        self.state().round_trip = began.elapsed();
+        self.state.lock().round_trip = began.elapsed();
         value
     }
 
     /// Returns the duration of the latest fetch that reached the cluster.
     pub(super) fn round_trip(&self) -> Duration {
-        self.state().round_trip
+        self.state.lock().round_trip
     }
 
     /// Sets what may be guessed from now on, and the number of the request that relies on it.
     pub(super) fn guess_for(&self, request: usize, guessing: Guessing) {
-        let state = &mut self.state();
+        let state = &mut self.state.lock();
         state.request = request;
         state.guessing = guessing;
     }
 
     /// Returns true if `key` may be reported as absent, and notes this guess.
     fn guess(&self, key: &Bytes, is_metadata: bool) -> bool {
-        let state = &mut *self.state();
+        let state = &mut *self.state.lock();
         let is_allowed = match state.guessing {
             Guessing::Nothing => false,
             Guessing::MembersAndKeys if is_metadata => true,
@@ -167,22 +163,22 @@ impl<'a> TransactionReader<'a> {
     /// Stops guessing. Returns the guessed keys, each with the first request that has relied on it,
     /// and announces their reads.
     pub(super) fn take_guesses(&self) -> BTreeMap<Bytes, usize> {
-        self.state().guessing = Guessing::Nothing;
-        self.state().guessed_bytes = 0;
-        let guesses = std::mem::take(&mut self.state().guesses);
+        self.state.lock().guessing = Guessing::Nothing;
+        self.state.lock().guessed_bytes = 0;
+        let guesses = std::mem::take(&mut self.state.lock().guesses);
         self.prefetch(&Vec::from_iter(guesses.keys().map(AsRef::as_ref)));
         guesses
     }
 
     /// Returns the metadata keys that were read since the last call.
     pub(super) fn take_metadata_keys(&self) -> BTreeSet<Bytes> {
-        std::mem::take(&mut self.state().metadata_keys)
+        std::mem::take(&mut self.state.lock().metadata_keys)
     }
 
     /// Prepares the reads of a large collection, if `record` is the metadata of one.
     fn learn_layout(&self, metadata_key: &Bytes, record: &Bytes) {
         if let Some(prefix) = remote::long_records(metadata_key, record) {
-            self.state().long_collections.insert(prefix);
+            self.state.lock().long_collections.insert(prefix);
         }
 
         let Some(keys) = remote::entry_records(metadata_key, record) else {
@@ -193,13 +189,13 @@ impl<'a> TransactionReader<'a> {
         if let Some(Range { start, end }) = remote::score_index(metadata_key, record) {
             let metadata_key = metadata_key.clone();
             let index = ScoreIndex { end, metadata_key };
-            self.state().indexes.insert(start, index);
+            self.state.lock().indexes.insert(start, index);
         }
     }
 
     /// Returns the keys of `range`, and fetches those that are not known yet.
     fn pages(&self, range: &KeyRange, direction: Direction) -> Pages<'_> {
-        let (known, rest) = self.state().scanned.start_of(range, direction);
+        let (known, rest) = self.state.lock().scanned.start_of(range, direction);
         let known = Vec::from_iter(known.into_iter().map(Ok));
         Box::new(once(known).chain(self.fetch_keys(rest, direction)))
     }
@@ -207,7 +203,7 @@ impl<'a> TransactionReader<'a> {
     /// Returns `range` and the metadata key of a sorted set, if it lies within that set's index.
     fn within_index(&self, range: &KeyRange) -> Option<(Range<Bytes>, Bytes)> {
         let keys = half_open(range)?;
-        let state = self.state();
+        let state = self.state.lock();
         let (_, index) = state
             .indexes
             .range::<Bytes, _>(..=&keys.start)
@@ -224,10 +220,10 @@ impl<'a> TransactionReader<'a> {
     ) -> Pages<'_> {
         let next_segment = move |rest: &mut Range<Bytes>| {
             // The keys of the segment are remembered beyond this pass, so it must not be a guess.
-            let guessing = std::mem::take(&mut self.state().guessing);
+            let guessing = std::mem::take(&mut self.state.lock().guessing);
             let local = &self.store.local;
             let segment = remote::index_segment(self, local, &metadata_key, rest, direction);
-            self.state().guessing = guessing;
+            self.state.lock().guessing = guessing;
             let segment = segment?;
 
             let start = (&rest.start).max(&segment.keys.start).clone();
@@ -258,7 +254,7 @@ impl<'a> TransactionReader<'a> {
         part: &KeyRange,
         direction: Direction,
     ) -> Result<Pages<'_>> {
-        let is_known = || self.state().scanned.knows(part);
+        let is_known = || self.state.lock().scanned.knows(part);
         let Some(ExactScan {
             direction: scanned,
             limit,
@@ -270,7 +266,8 @@ impl<'a> TransactionReader<'a> {
         self.store.metrics.reads.inc();
         let bucket = KeyRange::half_open(segment.keys.start, segment.keys.end);
         let mut keys = self.view.first_keys(&bucket, scanned, limit)?;
-        self.state()
+        self.state
+            .lock()
             .scanned
             .add(&bucket, scanned, &keys, usize::MAX);
 
@@ -295,7 +292,8 @@ impl<'a> TransactionReader<'a> {
             if let Some(range) = unread.take() {
                 self.store.metrics.reads.inc();
                 if let Ok(first) = Result::<Vec<_>>::from_iter(page.iter().cloned()) {
-                    self.state()
+                    self.state
+                        .lock()
                         .scanned
                         .add(&range, direction, &first, SCAN_KEYS);
                 }
@@ -321,7 +319,7 @@ impl Reader for TransactionReader<'_> {
         }
 
         // With more metadata records, a transaction cannot write anyway.
-        let state = &mut self.state();
+        let state = &mut self.state.lock();
         if state.metadata_keys.len() <= MAX_BATCH_KEYS {
             state.metadata_keys.insert(key);
         }

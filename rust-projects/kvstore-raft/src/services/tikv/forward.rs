@@ -1,7 +1,6 @@
 //! Connections to the leader, for requests that reach another node.
 
-use std::sync::{Mutex, PoisonError};
-
+use parking_lot::Mutex;
 use raft::Term;
 use tokio::time::{Instant, timeout_at};
 use tonic::transport::Channel;
@@ -34,7 +33,7 @@ impl LeaderChannel {
     fn get(&self, view: &ClusterState) -> Option<Channel> {
         let term = view.leadership.term;
         let address = &view.registry.get(view.leadership.leader?)?.tikv_addr;
-        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.0.lock();
         if let Some((last_term, last_address, channel)) = &*last
             && (*last_term, last_address) == (term, address)
         {

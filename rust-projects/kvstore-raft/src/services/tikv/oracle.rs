@@ -5,9 +5,8 @@
 //! node still leads in this term. So no later leader has issued timestamps yet, and all timestamps
 //! of later leaders are above the window.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
 use bytes::Bytes;
+use parking_lot::Mutex;
 use percolator::{Oracle, OracleError, Timestamp, Timestamps};
 use raft::Term;
 use replica::ConfirmedLeader;
@@ -47,15 +46,9 @@ pub(super) struct LeaderOracle {
 }
 
 impl LeaderOracle {
-    fn current(&self) -> MutexGuard<'_, Option<TermOracle>> {
-        // No code that holds the lock can panic halfway through a change, so the value is
-        // consistent.
-        self.current.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns the term and the new end of the window if the window should be extended.
     pub(super) fn renewal(&self) -> Option<(Term, u64)> {
-        let current = self.current();
+        let current = self.current.lock();
         let current = current.as_ref()?;
         // `renewal` uses the time of the last timestamp. If no client requests timestamps, the
         // window stays, and nothing is written to the log.
@@ -64,7 +57,7 @@ impl LeaderOracle {
 
     /// Records that the log contains a window of `term` that ends at `upto_ms`.
     pub(super) fn window_persisted(&self, term: Term, upto_ms: u64) {
-        let mut current = self.current();
+        let mut current = self.current.lock();
         if let Some(current) = current.as_mut().filter(|current| current.term == term) {
             current.oracle.window_persisted(upto_ms);
         }
@@ -73,7 +66,7 @@ impl LeaderOracle {
     /// Returns whether the oracle of `term` has passed `ts`: it, or the oracle of an earlier
     /// leader, issued or skipped it. Returns false if this node holds no oracle for `term`.
     pub(super) fn has_issued(&self, term: Term, ts: Timestamp) -> bool {
-        let current = self.current();
+        let current = self.current.lock();
         let current = current.as_ref().filter(|current| current.term == term);
         current.is_some_and(|current| current.oracle.has_issued(ts))
     }
@@ -90,7 +83,7 @@ impl LeaderOracle {
         counts: &[u64],
         issued: &mut Vec<Timestamps>,
     ) -> Result<Allocation, Failure> {
-        let mut current = self.current();
+        let mut current = self.current.lock();
         let oracle = match &mut *current {
             Some(current) if current.term == lead.term => &mut current.oracle,
             // The term of the request is over.

@@ -4,9 +4,8 @@
 //! [short budget](Budget::shortened) on the thread that has received it. If the read exceeds that,
 //! the backend restarts it on a snapshot, on one of a fixed number of threads.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
 use commands::{Database, Error, Result, Scripts};
+use parking_lot::Mutex;
 use resp::Reply;
 
 use crate::scripting::{Interpreter, RunningScripts, caching_calls};
@@ -63,12 +62,12 @@ impl Readers {
             return execute_with(None);
         }
 
-        let idle = lock(&self.idle_interpreters).pop();
+        let idle = self.idle_interpreters.lock().pop();
         let interpreter =
             idle.unwrap_or_else(|| Interpreter::new(budget.clock).listed_in(self.running.clone()));
 
         let result = execute_with(Some(&interpreter));
-        lock(&self.idle_interpreters).push(interpreter);
+        self.idle_interpreters.lock().push(interpreter);
         result
     }
 
@@ -92,7 +91,7 @@ impl Readers {
 
         match self.execute(request, view, &share, effects) {
             Err(Error::OverBudget(_) | Error::ScriptStopped(_) | Error::TooLittleMemory(_)) => {
-                let _exclusive = lock(&self.large_read);
+                let _exclusive = self.large_read.lock();
                 self.execute(request, view, budget, effects)
             }
             result => result,
@@ -133,9 +132,4 @@ impl FollowUp {
             *reply = Reply::NullArray;
         }
     }
-}
-
-/// Ignores poisoning, because the data is valid after each step.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -22,7 +22,7 @@ use crate::listener::Stream;
 use crate::loading::LoadingHandler;
 use crate::pipeline::Pipeline;
 use crate::requests::{MAX_READ_BYTES, Requests};
-use crate::{Backend, Client, Memory, lock};
+use crate::{Backend, Client, Memory};
 
 /// Maximum size of the buffers that an idle connection keeps, in bytes.
 const IDLE_BUFFER_BYTES: usize = 4 << 10;
@@ -225,7 +225,7 @@ impl<'a, B: Backend> Connection<'a, B> {
         let stats = &self.client.clients.stats;
         stats.protocol_errors.fetch_add(1, Ordering::Relaxed);
         if error == ProtocolError::Http
-            && lock(&self.client.clients.http_log).allows(Instant::now())
+            && self.client.clients.http_log.lock().allows(Instant::now())
         {
             tracing::warn!(
                 peer = %self.client.peer,

@@ -17,7 +17,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::clients::{Query, invalid_query};
 use crate::records::{Records, load_settings, load_user};
-use crate::{Backend, Client, Clients, Session, lock};
+use crate::{Backend, Client, Clients, Session};
 
 /// Time after which a server that has not answered counts as one without clients.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
@@ -48,7 +48,7 @@ impl Clients {
     pub(crate) async fn send_answers(&self, records: &mut Records<'_, impl Backend>, end: Instant) {
         let surveys = &self.surveys;
         while Instant::now() < end && timeout_at(end, surveys.has_unsent.notified()).await.is_ok() {
-            let unsent = std::mem::take(&mut *lock(&surveys.unsent));
+            let unsent = std::mem::take(&mut *surveys.unsent.lock());
             if !unsent.is_empty() {
                 // After the answer, PUBLISH must not count a subscriber that was closed here.
                 self.wait_for_census().await;
@@ -80,7 +80,7 @@ impl Clients {
 
         let (sender, mut receiver) = mpsc::unbounded_channel();
         {
-            let mut open = lock(&self.surveys.open);
+            let mut open = self.surveys.open.lock();
             open.retain(|_, asker| !asker.is_closed());
             open.insert(question.channel.clone(), sender);
         }
@@ -110,14 +110,14 @@ impl Clients {
     ) {
         // Look at the connections first, so that the users are at least as new.
         let mut by_name = BTreeMap::<_, Vec<_>>::new();
-        for login in self.logins(&lock(&self.subscribers.table), is_wanted) {
+        for login in self.logins(&self.subscribers.table.lock(), is_wanted) {
             let name = login.user.name().to_owned();
             by_name.entry(name).or_default().push(login);
         }
 
         for (name, logins) in by_name {
             if let Ok(current) = load_user(name.as_bytes(), records).await {
-                let table = &mut lock(&self.subscribers.table);
+                let table = &mut self.subscribers.table.lock();
                 for login in logins {
                     login.enforce(current.as_deref(), table);
                 }
@@ -176,7 +176,7 @@ impl Client {
             Err(refusal) => return refusal,
         };
 
-        let mut counts = query.count(&lock(&self.clients.subscribers.table));
+        let mut counts = query.count(&self.clients.subscribers.table.lock());
         for mut answer in answers {
             while let (Some(name), Ok(count)) = (take_field(&mut answer), answer.try_get_u64()) {
                 *counts.entry(name).or_default() += count;
@@ -216,7 +216,7 @@ impl Client {
         let _ = self.clients.ask_others(&[], others, records).await;
 
         // The message about the change may reach this server late, so check the own login now.
-        let own = lock(&self.last_activity).session.user.clone();
+        let own = self.last_activity.lock().session.user.clone();
         if let Some(own) = own {
             let is_own = |user: &User| user.name() == own.name();
             let records = &mut Records::latest(backend);

@@ -16,7 +16,7 @@ use crate::runtime::process::{Usage, operating_system, system_memory_bytes};
 use crate::settings::Setting;
 use crate::state::SubscriptionKind;
 use crate::stats::CommandUsage;
-use crate::{Address, Clients, lock};
+use crate::{Address, Clients};
 
 /// The fields that never change, in the format of INFO. Most count things that this server never
 /// does, such as forking.
@@ -263,7 +263,7 @@ impl Clients {
         let mut subscribed = 0;
         let mut watching = 0;
         for client in self.open() {
-            let session = &lock(&client.last_activity).session;
+            let session = &client.last_activity.lock().session;
             subscribed += usize::from(session.is_subscribed());
             watching += usize::from(session.watched_keys > 0);
         }
@@ -321,7 +321,7 @@ impl Clients {
         set("keyspace_hits", &lookups::hits());
         set("keyspace_misses", &lookups::misses());
 
-        let rates = *lock(&stats.rates);
+        let rates = *stats.rates.lock();
         let kib = |bytes: f64| format!("{:.2}", bytes / 1024.0);
         set("instantaneous_ops_per_sec", &rates.commands.round());
         set("instantaneous_input_kbps", &kib(rates.bytes_in));
@@ -336,12 +336,12 @@ impl Clients {
             ("pubsub_patterns", SubscriptionKind::Pattern),
             ("pubsubshard_channels", SubscriptionKind::Shard),
         ] {
-            set(name, &lock(&self.subscribers.table).count(kind));
+            set(name, &self.subscribers.table.lock().count(kind));
         }
     }
 
     fn describe_errors(&self, info: &mut Info<'_>) {
-        let errors = lock(&self.stats.errors).clone();
+        let errors = self.stats.errors.lock().clone();
         info.set("Stats", "total_error_replies", errors.total);
         info.set("Stats", "acl_access_denied_cmd", errors.denied_commands);
         info.set("Stats", "acl_access_denied_key", errors.denied_keys);

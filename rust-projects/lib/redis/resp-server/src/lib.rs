@@ -72,7 +72,6 @@ mod stats;
 mod tests;
 
 use std::str::FromStr;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 pub use backend::{Backend, Executed, Refusal};
 pub use clients::{CensusReport, Client, Clients, Memory, Waiters};
@@ -93,12 +92,6 @@ pub use session::{Endpoint, ServerInfo, Topology};
 pub use settings::Settings;
 pub use state::Session;
 pub use stats::{Stats, StorageMetrics};
-
-/// Locks a mutex, also after a panic of another connection: one connection must not stop all
-/// others.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// Parses an argument of a request.
 fn parse<T: FromStr>(argument: &[u8]) -> Option<T> {

@@ -2,20 +2,21 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use commands::eviction::{MemoryLimit, Policy};
 use commands::keyspace::Footprint;
 use commands::{CommandId, OUT_OF_MEMORY, lookups};
+use parking_lot::Mutex;
 use storage::kvs;
 use storage::pool::{MemoryPool, Part};
 
 use crate::http::{Disk, Load};
 use crate::prometheus::{Counter, Page};
 use crate::runtime::process::Usage;
-use crate::{lock, tls};
+use crate::tls;
 
 /// Number of days before the expiry of a certificate from which the server warns.
 const CERTIFICATE_WARNING_DAYS: u64 = 30;
@@ -164,7 +165,7 @@ impl Stats {
             "kvs_certificate_expiry_timestamp_seconds",
             "Time at which a certificate of this server expires, in seconds since 1970.",
         );
-        for (option, expiry_s) in lock(&self.certificate_expiries).iter() {
+        for (option, expiry_s) in self.certificate_expiries.lock().iter() {
             expiries.series(&[("option", option)], *expiry_s as f64);
         }
 
@@ -180,7 +181,7 @@ impl Stats {
     /// reject a write, and a transaction or a script may have added to it.
     #[cold]
     pub(crate) fn count_error(&self, message: &str) {
-        lock(&self.errors).add(message);
+        self.errors.lock().add(message);
 
         if message.contains(OUT_OF_MEMORY) {
             self.out_of_memory.inc();
@@ -198,7 +199,7 @@ impl Stats {
             let path = path.clone();
             let expiry = tokio::task::spawn_blocking(move || tls::expiry_s(option, &path)).await;
             if let Ok(Some(expiry_s)) = expiry {
-                lock(&self.certificate_expiries).insert(option, expiry_s);
+                self.certificate_expiries.lock().insert(option, expiry_s);
 
                 let now_s = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
                 let days_left = expiry_s.saturating_sub(now_s) / DAY_S;
@@ -225,7 +226,7 @@ impl Stats {
 
         let seconds = began.elapsed().as_secs_f64();
         let rate = |before, now: u64| now.saturating_sub(before) as f64 / seconds;
-        *lock(&self.rates) = Rates {
+        *self.rates.lock() = Rates {
             commands: rate(calls, self.commands.total_calls()),
             bytes_in: rate(bytes_in, self.bytes_in.load(Relaxed)),
             bytes_out: rate(bytes_out, self.bytes_out.load(Relaxed)),
@@ -253,7 +254,7 @@ impl Stats {
         for counter in totals {
             counter.store(0, Relaxed);
         }
-        *lock(&self.errors) = Errors::default();
+        *self.errors.lock() = Errors::default();
         lookups::reset();
     }
 }

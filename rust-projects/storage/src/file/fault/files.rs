@@ -2,7 +2,9 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::MutexGuard;
 
 use super::disk::InodeId;
 use super::state::{Refusal, State};
@@ -211,12 +213,11 @@ impl FaultFile {
         }
 
         state.waiting_reads += 1;
-        let state = self
-            .fs
+        self.fs
             .shared
             .released
-            .wait_while(state, |state| state.reads_held);
-        state.unwrap_or_else(PoisonError::into_inner).waiting_reads -= 1;
+            .wait_while(&mut state, |state| state.reads_held);
+        state.waiting_reads -= 1;
         Ok(())
     }
 }
@@ -278,8 +279,8 @@ impl File for FaultFile {
     fn sync_data(&self) -> Result<()> {
         let path = self.path.clone();
         let held = |state: &mut State| state.syncs_held && !state.crashed;
-        let state = self.fs.shared.released.wait_while(self.fs.state(), held);
-        let state = state.unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.fs.state();
+        self.fs.shared.released.wait_while(&mut state, held);
 
         perform(state, Operation::SyncData { path }, |state, refusal| {
             let inode = state.disk.inode_mut(self.id);

@@ -1,9 +1,10 @@
 //! The state that a server keeps in memory for the commands of all connections.
 
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use resp::Reply;
 use storage::pool::{MemoryPool, Part, Pressure};
 use storage::{Direction, Op, Reader};
@@ -150,7 +151,7 @@ impl LocalState {
     /// Sets or removes the memory limit. Takes almost no time if the limit stays the same.
     #[inline]
     pub fn limit_memory(&self, limit: Option<MemoryLimit>) {
-        let mut evictor = lock(&self.evictor);
+        let mut evictor = self.evictor.lock();
         if evictor.as_ref().map(|evictor| evictor.limit) != limit {
             let recency = evictor.take().and_then(|old| old.recency);
             *evictor = limit.map(|limit| Evictor::new(limit, recency, &self.memory));
@@ -159,7 +160,7 @@ impl LocalState {
     }
 
     pub(crate) fn limit(&self) -> Option<MemoryLimit> {
-        lock(&self.evictor).as_ref().map(|evictor| evictor.limit)
+        self.evictor.lock().as_ref().map(|evictor| evictor.limit)
     }
 
     /// Returns true if the last eviction has left the data above a limit, or if the index has
@@ -228,7 +229,7 @@ impl LocalState {
 
     #[inline]
     fn with_evictor<T>(&self, work: impl FnOnce(&mut Evictor) -> T) -> Option<T> {
-        let mut evictor = lock(&self.evictor);
+        let mut evictor = self.evictor.lock();
         let result = evictor.as_mut().map(work);
         self.publish(evictor.as_ref());
         result
@@ -305,7 +306,7 @@ impl LocalState {
                 .filter
                 .get_or_init(|| Mutex::new(vec![0; FILTER_BYTES]));
             let (index, bit) = filter_bit(key);
-            lock(filter)[index] |= bit;
+            filter.lock()[index] |= bit;
         }
     }
 
@@ -315,7 +316,7 @@ impl LocalState {
             return !self.is_loaded;
         };
         let (index, bit) = filter_bit(key);
-        lock(filter)[index] & bit != 0
+        filter.lock()[index] & bit != 0
     }
 
     /// Returns a pseudo-random number that depends on `seed` and on the number of earlier calls.
@@ -329,9 +330,4 @@ impl LocalState {
 fn filter_bit(key: &[u8]) -> (usize, u8) {
     let hash = hash(key) as usize;
     (hash / 8 % FILTER_BYTES, 1 << (hash % 8))
-}
-
-/// Locks a mutex. Ignores poisoning, because the data is valid after each step.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -4,7 +4,6 @@ use bytes::{Buf, Bytes};
 use resp::Reply;
 use storage::{Batch, Direction, KeyRange};
 
-use crate::context::local::lock;
 use crate::error::{CommandResult, SYNTAX, refuse};
 use crate::families::replies::Items;
 use crate::glob::{self, Case, Pattern};
@@ -56,7 +55,11 @@ pub(crate) fn scan(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Comm
 
     let prefix = options.pattern.map(|pattern| glob::literal_prefix(pattern));
     let range = context.database.value_range(&prefix.unwrap_or_default());
-    let rest = lock(&context.local.cursors).resume(context.reader, &range, cursor)?;
+    let rest = context
+        .local
+        .cursors
+        .lock()
+        .resume(context.reader, &range, cursor)?;
     let (next, keys) = match rest {
         Some(rest) => read_page(context, &options, cursor, &rest)?,
         // The search for the cursor's key has paused. It continues with the client's next call.
@@ -174,7 +177,7 @@ fn read_page(
     let pattern = options
         .pattern
         .map(|pattern| Pattern::new(pattern, Case::Sensitive));
-    let extra_keys = lock(&context.local.cursors).extra_keys(cursor);
+    let extra_keys = context.local.cursors.lock().extra_keys(cursor);
     let max_keys = options.count.saturating_add(extra_keys);
     let max_bytes = context.max_reply_bytes.min(MAX_PAGE_BYTES);
     // In a shared store, reading the metadata also locks the key against other servers.
@@ -191,7 +194,7 @@ fn read_page(
         // COUNT is a hint: a page ends early if it has read too much, or if matching would take too
         // long.
         if examined == max_keys || bytes >= max_bytes || extra_steps >= MAX_EXTRA_STEPS {
-            return Ok((lock(&context.local.cursors).open(cursor, &engine_key), keys));
+            return Ok((context.local.cursors.lock().open(cursor, &engine_key), keys));
         }
 
         let mut key = engine_key;
@@ -258,7 +261,7 @@ mod tests {
         let scan = ["SCAN", "0", "COUNT", "10", "MATCH"].map(Bytes::from);
         let page = execute([&scan[..], &[pattern]].concat());
         let second = Database::default().value_key(&[&[1][..], &[b'a'; 60_000]].concat());
-        let cursor = Reply::bulk(lock(&local.cursors).open(0, &second).to_string());
+        let cursor = Reply::bulk(local.cursors.lock().open(0, &second).to_string());
         assert_eq!(page, Reply::Array(vec![cursor, Reply::Array(Vec::new())]));
     }
 }

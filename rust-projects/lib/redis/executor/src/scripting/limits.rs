@@ -1,10 +1,11 @@
 //! The limits on a script.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use commands::{Error, SMALLER_STEPS, ScriptLimits};
+use parking_lot::Mutex;
 
 use super::Clock;
 
@@ -94,7 +95,7 @@ impl RunningScripts {
     /// Stops all running scripts. Returns true if there was one; it will certainly change nothing.
     pub fn kill(&self) -> bool {
         let mut has_killed = false;
-        for script in self.scripts().iter() {
+        for script in self.scripts.lock().iter() {
             has_killed |= script.kill();
         }
         has_killed
@@ -102,12 +103,12 @@ impl RunningScripts {
 
     /// Works like [`Self::kill`], but stops only the script that has run longest.
     pub fn kill_oldest(&self) -> bool {
-        self.scripts().iter().any(RunningScript::kill)
+        self.scripts.lock().iter().any(RunningScript::kill)
     }
 
     /// Stops all scripts except those of [`Readers`](crate::Readers).
     pub fn kill_writers(&self) {
-        for script in self.scripts().iter().filter(|script| !script.is_read) {
+        for script in self.scripts.lock().iter().filter(|script| !script.is_read) {
             script.kill();
         }
     }
@@ -129,20 +130,16 @@ impl RunningScripts {
 
         impl Drop for Listed<'_> {
             fn drop(&mut self) {
-                let mut scripts = self.list.scripts();
+                let mut scripts = self.list.scripts.lock();
                 scripts.retain(|other| !Arc::ptr_eq(&other.guard, self.guard));
             }
         }
 
-        self.scripts().push(RunningScript {
+        self.scripts.lock().push(RunningScript {
             guard: Arc::clone(guard),
             is_read: self.adds_reads,
         });
         Listed { list: self, guard }
-    }
-
-    fn scripts(&self) -> MutexGuard<'_, Vec<RunningScript>> {
-        self.scripts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -13,7 +13,7 @@ use resp::Reply;
 
 use super::Activity;
 use crate::state::{Session, Tracking, TrackingMode};
-use crate::{Client, Clients, Memory, integer, lock, parse, tls};
+use crate::{Client, Clients, Memory, integer, parse, tls};
 
 const NO_SUCH_CLIENT: &str = "ERR No such client";
 
@@ -34,7 +34,7 @@ impl Clients {
     pub(crate) fn report_wrong_password(&self, session: &Session) {
         let total = self.stats.auth_failures.fetch_add(1, Ordering::Relaxed) + 1;
         if let Some(client) = self.find(session.id())
-            && lock(&self.password_log).allows(Instant::now())
+            && self.password_log.lock().allows(Instant::now())
         {
             tracing::warn!(peer = %client.peer, total, "a client sent a wrong password");
         }
@@ -59,9 +59,9 @@ impl Clients {
             ("CLIENT", "LIST") => list(self.open(), args),
             ("CLIENT", "KILL") => kill(&caller, self.open(), args),
             ("CLIENT", "UNBLOCK") => unblock(self, args),
-            ("SLOWLOG", "GET") => Ok(lock(&self.slow_log).get(args)),
-            ("SLOWLOG", "LEN") => Ok(lock(&self.slow_log).count()),
-            ("SLOWLOG", "RESET") => Ok(lock(&self.slow_log).reset()),
+            ("SLOWLOG", "GET") => Ok(self.slow_log.lock().get(args)),
+            ("SLOWLOG", "LEN") => Ok(self.slow_log.lock().count()),
+            ("SLOWLOG", "RESET") => Ok(self.slow_log.lock().reset()),
             _ => Err(SYNTAX),
         };
         result.unwrap_or_else(Reply::error)
@@ -174,7 +174,7 @@ fn filter(clients: &mut Vec<Arc<Client>>, name: &[u8], value: &[u8]) -> Result<(
         }
         b"USER" => {
             clients.retain(|client| {
-                lock(&client.last_activity).session.user_name().as_bytes() == value
+                client.last_activity.lock().session.user_name().as_bytes() == value
             });
         }
         b"TYPE" => match &value.to_ascii_lowercase()[..] {
@@ -198,14 +198,14 @@ impl Client {
     pub(crate) fn record_session(self: &Arc<Self>, session: &Session) {
         let summary = session.summary();
         self.set_monitoring(summary.is_monitoring);
-        *lock(&self.last_activity) = Activity {
+        *self.last_activity.lock() = Activity {
             time: coarse_time(),
             session: summary,
         };
     }
 
     fn is_subscribed(&self) -> bool {
-        lock(&self.last_activity).session.is_subscribed()
+        self.last_activity.lock().session.is_subscribed()
     }
 
     fn age_s(&self) -> u64 {
@@ -217,12 +217,12 @@ impl Client {
         let Activity {
             time: active_at,
             session,
-        } = lock(&self.last_activity).clone();
+        } = self.last_activity.lock().clone();
         let tracking = session.tracking.as_deref();
         let flags = [
             (session.is_monitoring, "O"),
             (self.is_subscribed(), "P"),
-            (lock(&self.wait_state).is_blocked, "b"),
+            (self.wait_state.lock().is_blocked, "b"),
             (session.queued_commands.is_some(), "x"),
             (tracking.is_some(), "t"),
             (

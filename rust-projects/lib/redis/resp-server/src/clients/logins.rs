@@ -14,7 +14,7 @@ use commands::messages::Message;
 
 use super::subscribers::Table;
 use crate::state::SubscriptionKind;
-use crate::{Client, Clients, lock};
+use crate::{Client, Clients};
 
 /// A connection of a user other than `default`, with the rights that it uses at some moment.
 pub(crate) struct Login {
@@ -73,7 +73,7 @@ impl Clients {
     pub(crate) fn logins(&self, table: &Table, is_wanted: impl Fn(&User) -> bool) -> Vec<Login> {
         let mut logins = BTreeMap::new();
         for client in self.open() {
-            let user = lock(&client.last_activity).session.user.clone();
+            let user = client.last_activity.lock().session.user.clone();
             if let Some(user) = user.filter(|user| is_wanted(user)) {
                 let login = Login {
                     user,

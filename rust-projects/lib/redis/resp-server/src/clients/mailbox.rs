@@ -8,7 +8,7 @@ use bytes::Bytes;
 use commands::messages::Message;
 
 use crate::state::{Invalidation, Session, SubscriptionKind};
-use crate::{Client, Memory, lock};
+use crate::{Client, Memory};
 
 /// Size of a client's unsent messages, in bytes, above which it is too slow.
 const MAX_MAILBOX_BYTES: usize = 32 << 20;
@@ -67,7 +67,7 @@ impl Client {
         }
 
         let mut redirected = Vec::new();
-        let mut mailbox = lock(&self.mailbox);
+        let mut mailbox = self.mailbox.lock();
         while output.len() < OUTPUT_BYTES
             && let Some(letter) = mailbox.letters.pop_front()
         {
@@ -123,7 +123,7 @@ impl Client {
     }
 
     fn add_letter(&self, letter: Letter) {
-        let mut mailbox = lock(&self.mailbox);
+        let mut mailbox = self.mailbox.lock();
         if mailbox.bytes > MAX_MAILBOX_BYTES && !self.is_closing() {
             tracing::warn!(peer = %self.peer, "closed a client that reads its messages too slowly");
             self.clients.stats.evicted.fetch_add(1, Relaxed);

@@ -23,12 +23,13 @@ mod waiters;
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use command_line::secrets::Secret;
 use executor::coarse_time;
+use parking_lot::Mutex;
 use storage::Op;
 use storage::pool::{Part, Reservation};
 use tokio::sync::{Notify, SetOnce};
@@ -37,7 +38,7 @@ use tokio::task::AbortHandle;
 use crate::runtime::log_limit::LogLimit;
 use crate::settings::Setting;
 use crate::state::SessionSummary;
-use crate::{ClientOptions, Reloading, Settings, Stats, lock};
+use crate::{ClientOptions, Reloading, Settings, Stats};
 use backpressure::Backpressure;
 use mailbox::Mailbox;
 use monitor::{Monitor, Monitors};
@@ -209,14 +210,14 @@ impl Clients {
             is_authenticated: false,
             eviction_order: EvictionOrder::BySize,
         };
-        let mut list = lock(&self.list);
+        let mut list = self.list.lock();
         list.entries.insert(entry.client.id, entry);
         self.stats.connected.fetch_add(1, Ordering::AcqRel);
     }
 
     /// Removes a connection whose task has ended, and returns its memory to the budget.
     pub(crate) fn remove(&self, client: &Client) {
-        let mut list = lock(&self.list);
+        let mut list = self.list.lock();
         if list.entries.remove(&client.id).is_some() {
             self.update_total(&mut list, client.memory_bytes(), 0);
             self.backpressure
@@ -272,12 +273,12 @@ impl Clients {
     }
 
     pub(crate) fn find(&self, id: u64) -> Option<Arc<Client>> {
-        Some(Arc::clone(&lock(&self.list).entries.get(&id)?.client))
+        Some(Arc::clone(&self.list.lock().entries.get(&id)?.client))
     }
 
     /// Returns the connections that are not being closed, the oldest first.
     pub(crate) fn open(&self) -> Vec<Arc<Client>> {
-        let list = lock(&self.list);
+        let list = self.list.lock();
         let all = list.entries.values().map(|entry| &entry.client);
         all.filter(|client| !client.is_closing()).cloned().collect()
     }
@@ -287,21 +288,21 @@ impl Clients {
     }
 
     pub(crate) fn set_eviction_order(&self, id: u64, order: EvictionOrder) {
-        if let Some(entry) = lock(&self.list).entries.get_mut(&id) {
+        if let Some(entry) = self.list.lock().entries.get_mut(&id) {
             entry.eviction_order = order;
         }
     }
 
     /// Closes a connection without sending its remaining replies.
     pub(crate) fn close(&self, id: u64) {
-        if let Some(entry) = lock(&self.list).entries.get(&id) {
+        if let Some(entry) = self.list.lock().entries.get(&id) {
             entry.close();
         }
     }
 
     /// Closes all connections without sending their remaining replies.
     pub fn close_all(&self) {
-        lock(&self.list).entries.values().for_each(Entry::close);
+        self.list.lock().entries.values().for_each(Entry::close);
     }
 
     /// Closes the connections for which `is_chosen` is true, and returns their number.
@@ -322,7 +323,8 @@ impl Clients {
             let oldest_ms = (coarse_time().as_millis() as u64).saturating_sub(timeout_ms);
             let is_idle =
                 |entry: &&Entry| entry.client.idle_since_ms.load(Ordering::Relaxed) < oldest_ms;
-            lock(&self.list)
+            self.list
+                .lock()
                 .entries
                 .values()
                 .filter(is_idle)
@@ -332,7 +334,7 @@ impl Clients {
 
     /// Closes the oldest connection that has not authenticated. Returns false if there is none.
     pub(crate) fn close_unauthenticated(&self) -> bool {
-        let list = lock(&self.list);
+        let list = self.list.lock();
         let mut entries = list.entries.values();
         let Some(oldest) =
             entries.find(|entry| !entry.is_authenticated && !entry.client.is_closing())
@@ -471,14 +473,14 @@ impl Client {
 
     /// Returns true if the client has a subscription, waits in a blocking command, or tracks keys.
     pub fn waits_for_changes(&self) -> bool {
-        let is_blocked = lock(&self.wait_state).is_blocked;
-        let session = &lock(&self.last_activity).session;
+        let is_blocked = self.wait_state.lock().is_blocked;
+        let session = &self.last_activity.lock().session;
         is_blocked || session.is_subscribed() || session.tracking.is_some()
     }
 
     /// Returns false if the client accepts outdated data (READONLY), and waits for no change.
     pub fn needs_leader(&self) -> bool {
-        let reads_stale = lock(&self.last_activity).session.reads_stale;
+        let reads_stale = self.last_activity.lock().session.reads_stale;
         !reads_stale || self.waits_for_changes()
     }
 
@@ -513,7 +515,7 @@ impl Client {
             return;
         }
 
-        let mut list = lock(&self.clients.list);
+        let mut list = self.clients.list.lock();
         // Another thread may report a reply after the connection has ended.
         if list.entries.contains_key(&self.id) {
             let old = counted.swap(bytes, Ordering::Relaxed);
@@ -536,7 +538,7 @@ impl Client {
 
     /// Marks the connection as authenticated, so that new connections cannot take its place.
     pub(crate) fn set_authenticated(&self) {
-        if let Some(entry) = lock(&self.clients.list).entries.get_mut(&self.id) {
+        if let Some(entry) = self.clients.list.lock().entries.get_mut(&self.id) {
             entry.is_authenticated = true;
         }
     }
@@ -620,7 +622,7 @@ pub(crate) mod tests {
     }
 
     fn closing(clients: &Clients) -> Vec<u64> {
-        let list = lock(&clients.list);
+        let list = clients.list.lock();
         let closing = list
             .entries
             .values()

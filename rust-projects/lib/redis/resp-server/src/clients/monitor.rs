@@ -5,15 +5,16 @@
 //! allocator would keep several times the size of many growing buffers.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::state::Session;
-use crate::{Client, Memory, lock};
+use crate::{Client, Memory};
 
 /// Memory for one element of the queue of unsent lines, in bytes.
 const LINE_OVERHEAD_BYTES: usize = 32;
@@ -64,7 +65,7 @@ impl Client {
         let monitors = &self.clients.monitors;
         if monitors.exist.load(Ordering::Relaxed) {
             let line = self.monitor_line(session, args).into();
-            for monitor in lock(&monitors.list).iter() {
+            for monitor in monitors.list.lock().iter() {
                 monitor.add_monitor_line(&line);
             }
         }
@@ -77,7 +78,7 @@ impl Client {
         }
 
         let monitors = &self.clients.monitors;
-        let mut list = lock(&monitors.list);
+        let mut list = monitors.list.lock();
         self.monitor.is_on.store(is_on, Ordering::Relaxed);
         if is_on {
             list.push(Arc::clone(self));
@@ -90,7 +91,7 @@ impl Client {
 
     /// Moves the oldest unsent lines of this client to `output`.
     pub(crate) fn take_monitor_lines(&self, output: &mut Vec<u8>) {
-        let mut unsent = lock(&self.monitor.unsent);
+        let mut unsent = self.monitor.unsent.lock();
         while output.len() < OUTPUT_BYTES
             && let Some(line) = unsent.lines.pop_front()
         {
@@ -107,7 +108,7 @@ impl Client {
     }
 
     fn discard_monitor_lines(&self) {
-        let mut unsent = lock(&self.monitor.unsent);
+        let mut unsent = self.monitor.unsent.lock();
         *unsent = Unsent::default();
         self.set_memory(Memory::Monitor, 0);
     }
@@ -120,7 +121,7 @@ impl Client {
             return;
         }
 
-        let mut unsent = lock(&self.monitor.unsent);
+        let mut unsent = self.monitor.unsent.lock();
         unsent.lines.push_back(Arc::clone(line));
         unsent.bytes += line.len() + LINE_OVERHEAD_BYTES;
         self.set_memory(Memory::Monitor, unsent.bytes);

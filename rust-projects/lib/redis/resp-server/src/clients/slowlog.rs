@@ -11,7 +11,7 @@ use resp::Reply;
 use super::monitor::shown_arguments;
 use crate::settings::Setting;
 use crate::state::Session;
-use crate::{Client, integer, lock, parse};
+use crate::{Client, integer, parse};
 
 /// Limits of an entry, as in Redis: number of arguments, and bytes per argument.
 const MAX_ARGUMENTS: usize = 32;
@@ -82,7 +82,7 @@ impl Client {
             shown.push(format!("... ({others} more commands)").into());
         }
 
-        let entries = &mut lock(&clients.slow_log).entries;
+        let entries = &mut clients.slow_log.lock().entries;
         entries.push_front(Reply::Array(vec![
             integer(clients.stats.slow_commands.fetch_add(1, Ordering::Relaxed)),
             integer(UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()),

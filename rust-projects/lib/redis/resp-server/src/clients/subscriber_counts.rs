@@ -15,8 +15,8 @@ use commands::messages::{Message, MessageKind, put_field, take_field};
 use tokio::sync::{Notify, oneshot};
 
 use super::subscribers::Table;
+use crate::Clients;
 use crate::state::SubscriptionKind;
-use crate::{Clients, lock};
 
 /// Size from which a report takes no further channel, in bytes.
 const REPORT_BYTES: usize = 1 << 20;
@@ -164,7 +164,7 @@ impl Clients {
     /// Lets PUBLISH count the subscribers of the other nodes. The node must then publish each
     /// [`Clients::next_census_report`].
     pub fn start_census(&self, own_node: u64) {
-        let mut table = lock(&self.subscribers.table);
+        let mut table = self.subscribers.table.lock();
         table.census = Some(SubscriberCounts {
             own_node,
             changed: BTreeSet::new(),
@@ -180,7 +180,7 @@ impl Clients {
     /// Waits until this node has something to report.
     pub async fn next_census_report(&self) -> CensusReport {
         loop {
-            if let Some(report) = lock(&self.subscribers.table).take_report() {
+            if let Some(report) = self.subscribers.table.lock().take_report() {
                 return report;
             }
             self.subscribers.has_census_work.notified().await;
@@ -189,12 +189,12 @@ impl Clients {
 
     /// Lets all nodes report their subscribers again. Call it if a report may have been lost.
     pub fn restart_census(&self) {
-        lock(&self.subscribers.table).restart_census();
+        self.subscribers.table.lock().restart_census();
     }
 
     /// Chooses the nodes whose subscribers count.
     pub fn set_live_nodes(&self, is_live: impl Fn(u64) -> bool) {
-        if let Some(census) = &mut lock(&self.subscribers.table).census {
+        if let Some(census) = &mut self.subscribers.table.lock().census {
             let known = census.known_nodes.iter().copied();
             census.live_nodes = known.filter(|&node| is_live(node)).collect();
         }
@@ -203,7 +203,7 @@ impl Clients {
     /// Waits until the current subscriptions of this node are reported, or for [`REPORT_TIMEOUT`].
     pub(crate) async fn wait_for_census(&self) {
         let (sender, reported) = oneshot::channel();
-        match &mut lock(&self.subscribers.table).census {
+        match &mut self.subscribers.table.lock().census {
             Some(census) => {
                 census.waiting.push(sender);
                 census.has_work.notify_one();

@@ -8,16 +8,17 @@
 //! gap: if it would miss one, the server closes its connection.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use commands::glob::{Case, Pattern};
 use commands::messages::{Message, MessageKind};
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::subscriber_counts::SubscriberCounts;
 use crate::state::SubscriptionKind;
-use crate::{Client, Clients, lock};
+use crate::{Client, Clients};
 
 /// Size of the posted messages, in bytes, above which the server itself is too slow.
 const MAX_POSTED_BYTES: usize = 128 << 20;
@@ -174,7 +175,7 @@ impl Table {
 impl Clients {
     /// Accepts encoded messages of committed requests, and returns at once.
     pub fn post(&self, messages: Bytes) {
-        let mut posted = lock(&self.subscribers.posted);
+        let mut posted = self.subscribers.posted.lock();
         // If delivery is too far behind, drop all messages, and close the subscribers that would
         // miss them.
         if posted.bytes > MAX_POSTED_BYTES {
@@ -190,7 +191,7 @@ impl Clients {
 
     /// Sends a message of this server itself. `payload` returns the text for a subscriber.
     pub fn announce(&self, channel: &'static str, payload: impl Fn(&Client) -> Option<String>) {
-        let table = lock(&self.subscribers.table);
+        let table = self.subscribers.table.lock();
         for (kind, name, audience) in table.matching(MessageKind::Plain, channel.as_bytes()) {
             for client in audience.clients.values() {
                 if let Some(payload) = payload(client) {
@@ -208,7 +209,7 @@ impl Clients {
     /// Returns the number of subscriptions that get `message`, on this server and on the other
     /// nodes of its cluster.
     pub fn receivers(&self, message: &Message) -> i64 {
-        let table = &mut lock(&self.subscribers.table);
+        let table = &mut self.subscribers.table.lock();
         // The report of a subscription that another node has confirmed may still be in the queue.
         if table.census.is_some() {
             self.deliver_to(table);
@@ -218,13 +219,13 @@ impl Clients {
 
     /// Returns true if a client of this server has a subscription.
     pub fn has_subscribers(&self) -> bool {
-        let table = lock(&self.subscribers.table);
+        let table = self.subscribers.table.lock();
         table.subscriptions().next().is_some()
     }
 
     /// Closes the connections of all subscribers. Call it if this server has missed messages.
     pub fn close_subscribers(&self) {
-        let mut table = lock(&self.subscribers.table);
+        let mut table = self.subscribers.table.lock();
         table.restart_census();
 
         let mut has_closed = false;
@@ -246,12 +247,12 @@ impl Clients {
     }
 
     pub(crate) fn deliver_posted(&self) {
-        self.deliver_to(&mut lock(&self.subscribers.table));
+        self.deliver_to(&mut self.subscribers.table.lock());
     }
 
     /// Handles the posted messages. The lock of `table` keeps them in order.
     fn deliver_to(&self, table: &mut Table) {
-        let posted = std::mem::take(&mut *lock(&self.subscribers.posted));
+        let posted = std::mem::take(&mut *self.subscribers.posted.lock());
         for mut messages in posted.queue {
             while let Some(message) = Message::decode(&mut messages) {
                 match message.kind {
@@ -273,13 +274,13 @@ impl Clients {
         let Some(client) = self.find(id) else { return };
 
         // The client must not get the messages from before its subscription.
-        let table = &mut lock(&self.subscribers.table);
+        let table = &mut self.subscribers.table.lock();
         self.deliver_to(table);
         table.subscribe(client, kind, name);
     }
 
     pub(crate) fn remove_subscription(&self, id: u64, kind: SubscriptionKind, name: &Bytes) {
-        lock(&self.subscribers.table).unsubscribe(id, kind, name);
+        self.subscribers.table.lock().unsubscribe(id, kind, name);
     }
 }
 

@@ -5,17 +5,17 @@
 //! BullMQ to count its workers.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 
 use bytes::{BufMut, Bytes};
 use commands::glob::{Case, Pattern};
 use commands::messages::{MAX_PATTERN_BYTES, Message, MessageKind, put_field, take_field};
+use parking_lot::Mutex;
 use resp::Reply;
 use tokio::sync::{Notify, mpsc};
 
 use super::subscribers::{Audience, Table};
 use crate::state::SubscriptionKind;
-use crate::{Clients, integer, lock};
+use crate::{Clients, integer};
 
 /// Size of the unsent answers, in bytes, above which a server ignores further questions.
 const MAX_UNSENT_BYTES: usize = 1 << 20;
@@ -34,7 +34,7 @@ pub(crate) struct Surveys {
 
 impl Surveys {
     pub(crate) fn collect(&self, answer: Message) {
-        if let Some(asker) = lock(&self.open).get(&answer.channel) {
+        if let Some(asker) = self.open.lock().get(&answer.channel) {
             // The asker may have given up.
             drop(asker.send(answer.payload));
         }
@@ -45,9 +45,9 @@ impl Clients {
     /// Prepares the answer to a question of another server.
     pub(crate) fn answer_question(&self, mut question: Message, table: &Table) {
         let surveys = &self.surveys;
-        let mut unsent = lock(&surveys.unsent);
+        let mut unsent = surveys.unsent.lock();
         // A server also receives its own questions, and must not answer them.
-        if lock(&surveys.open).contains_key(&question.channel) || unsent.len() > MAX_UNSENT_BYTES {
+        if surveys.open.lock().contains_key(&question.channel) || unsent.len() > MAX_UNSENT_BYTES {
             return;
         }
 
@@ -166,7 +166,7 @@ impl Clients {
     /// Executes PUBSUB with the `args` after its name, without asking the other servers.
     pub(crate) fn count_own_subscribers(&self, args: &[Bytes]) -> Reply {
         match Query::parse(args) {
-            Some(query) => query.reply(query.count(&lock(&self.subscribers.table))),
+            Some(query) => query.reply(query.count(&self.subscribers.table.lock())),
             None => invalid_query(),
         }
     }

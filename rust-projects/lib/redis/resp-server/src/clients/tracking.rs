@@ -9,18 +9,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Included, Unbounded};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use commands::Database;
 use commands::acl::User;
 use commands::messages::{Message, MessageKind, take_field};
+use parking_lot::Mutex;
 use resp::Reply;
 use storage::Op;
 
 use crate::state::{Invalidation, Session, Tracking, TrackingMode};
-use crate::{Client, Clients, lock, parse};
+use crate::{Client, Clients, parse};
 
 /// Approximate memory for a registration without its key, in bytes.
 const REGISTRATION_BYTES: usize = 128;
@@ -227,22 +228,22 @@ fn prefixes_of<'a, T>(key: &[u8], map: &'a BTreeMap<Bytes, T>) -> Vec<(&'a Bytes
 impl Trackers {
     /// Returns the user whose rights apply to the invalidations of a connection.
     pub(crate) fn user_of(&self, id: u64) -> Option<Arc<User>> {
-        lock(&self.table).trackers.get(&id)?.user.clone()
+        self.table.lock().trackers.get(&id)?.user.clone()
     }
 
     /// Returns the number of clients with tracking.
     pub(crate) fn clients(&self) -> usize {
-        lock(&self.table).trackers.len()
+        self.table.lock().trackers.len()
     }
 
     /// Returns the number of registrations.
     pub(crate) fn reads(&self) -> usize {
-        lock(&self.table).reads.len()
+        self.table.lock().reads.len()
     }
 
     /// Returns the number of keys that have a registration.
     pub(crate) fn keys(&self) -> usize {
-        let table = lock(&self.table);
+        let table = self.table.lock();
         let mut keys = Vec::from_iter(table.reads.iter().map(|(key, _client)| key));
         keys.dedup();
         keys.len()
@@ -250,12 +251,12 @@ impl Trackers {
 
     /// Returns the number of prefixes that clients in the mode BCAST follow.
     pub(crate) fn prefixes(&self) -> usize {
-        lock(&self.table).prefixes.len()
+        self.table.lock().prefixes.len()
     }
 
     /// Stops the tracking of a connection.
     pub(crate) fn remove(&self, id: u64) {
-        let mut table = lock(&self.table);
+        let mut table = self.table.lock();
         table.remove(id);
         if table.trackers.is_empty() {
             *table = Table::default();
@@ -265,7 +266,7 @@ impl Trackers {
 
     /// Tells all clients to empty their caches.
     pub(crate) fn invalidate_all(&self) {
-        lock(&self.table).invalidate_all();
+        self.table.lock().invalidate_all();
     }
 
     /// See [`Clients::report_changes`].
@@ -283,7 +284,7 @@ impl Trackers {
             changes.add_own_changes(Bytes::copy_from_slice(messages));
         }
 
-        let mut table = lock(&self.table);
+        let mut table = self.table.lock();
         table.invalidate_reads(&changes);
         table.broadcast(&changes);
     }
@@ -312,7 +313,7 @@ impl Clients {
             ));
         }
 
-        let mut table = lock(&self.trackers.table);
+        let mut table = self.trackers.table.lock();
         table.remove(session.id());
         table.insert(Tracker {
             client,
@@ -330,7 +331,7 @@ impl Client {
     pub(crate) fn track<'a>(&self, keys: impl Iterator<Item = &'a Bytes>) {
         let max_bytes = self.clients.options.client_memory_bytes() / BUDGET_DIVISOR;
 
-        let mut table = lock(&self.clients.trackers.table);
+        let mut table = self.clients.trackers.table.lock();
         for key in keys {
             // Copy the key, because it may keep a large read buffer alive.
             if table.reads.insert((Bytes::copy_from_slice(key), self.id())) {

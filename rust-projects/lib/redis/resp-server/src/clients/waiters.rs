@@ -14,18 +14,19 @@
 //! A waiting client holds no lock and no snapshot, and only its own server knows it.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use commands::waiting::Queue;
 use executor::Request;
+use parking_lot::Mutex;
 use resp::Reply;
 use storage::Op;
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 
-use crate::{Client, lock};
+use crate::Client;
 
 /// Pause after an attempt that the backend has refused, for example during an election.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
@@ -52,7 +53,7 @@ impl Waiters {
             return;
         }
 
-        let mut lists = lock(&self.lists);
+        let mut lists = self.lists.lock();
         for change in changes {
             let wake = |list: &mut WaitList| list.wake(list.queue.available_after(change));
             match change {
@@ -70,7 +71,7 @@ impl Waiters {
 
     /// Wakes the clients that wait for one of these engine keys.
     pub fn wake_keys(&self, keys: &[Bytes]) {
-        let mut lists = lock(&self.lists);
+        let mut lists = self.lists.lock();
         for key in keys {
             for list in lists.get_mut(key).into_iter().flatten() {
                 list.wake(None);
@@ -84,17 +85,17 @@ impl Waiters {
             let queue = of_key.iter().map(|list| &list.queue).min()?;
             Some((key.clone(), queue.clone()))
         };
-        lock(&self.lists).iter().filter_map(first).collect()
+        self.lists.lock().iter().filter_map(first).collect()
     }
 
     /// Returns the number of keys that clients wait for.
     pub(crate) fn key_count(&self) -> usize {
-        lock(&self.lists).len()
+        self.lists.lock().len()
     }
 
     /// Wakes the clients of all keys, because the backend does not know which keys have changed.
     pub(crate) fn wake_all(&self) {
-        for list in lock(&self.lists).values_mut().flatten() {
+        for list in self.lists.lock().values_mut().flatten() {
             list.wake(None);
         }
     }
@@ -151,7 +152,7 @@ impl Member {
         let is_leaving = slot.reply.is_some()
             || self.client.is_closing()
             || self.client.clients.stopping.initialized()
-            || lock(&self.client.wait_state).final_reply.is_some();
+            || self.client.wait_state.lock().final_reply.is_some();
         (slot.retry.is_some() && !is_leaving).then_some(slot)
     }
 }
@@ -212,7 +213,7 @@ impl Waiter {
         let ticket = waiters.next_ticket.fetch_add(1, Relaxed);
         let slot = Arc::default();
 
-        let mut lists = lock(&waiters.lists);
+        let mut lists = waiters.lists.lock();
         for key in &keys {
             let member = Member {
                 client: Arc::clone(&client),
@@ -250,7 +251,7 @@ impl Waiter {
 
     /// Claims the clients that can probably be served together with this one.
     pub(crate) fn begin_batch(&self) -> Batch {
-        let mut lists = lock(&self.client.clients.waiters().lists);
+        let mut lists = self.client.clients.waiters().lists.lock();
         let size = |key: &&Bytes| self.led_list(&mut lists, key).map(|list| list.batch_size());
         let key = self.keys.iter().max_by_key(size);
         let Some(list) = key.and_then(|key| self.led_list(&mut lists, key)) else {
@@ -272,7 +273,7 @@ impl Waiter {
 
     /// Records that `batch` has served `count` clients, and that no attempt has failed.
     pub(crate) fn extend_streak(&self, batch: &Batch, count: usize) {
-        let mut lists = lock(&self.client.clients.waiters().lists);
+        let mut lists = self.client.clients.waiters().lists.lock();
         if let Some(key) = &batch.key
             && let Some(list) = self.led_list(&mut lists, key)
         {
@@ -292,14 +293,14 @@ impl Waiter {
 
     /// Counts the client as blocked. Call it once, when the first attempt has found nothing.
     pub(crate) fn block(&self) {
-        lock(&self.client.wait_state).is_blocked = true;
+        self.client.wait_state.lock().is_blocked = true;
         self.client.clients.waiters().blocked.fetch_add(1, Relaxed);
     }
 
     /// Returns true if the client must try again. A change from now on wakes it once more.
     pub(crate) fn take_wake_up(&mut self) -> bool {
         let is_due = self.retry_at.take_if(|at| *at <= Instant::now()).is_some();
-        std::mem::take(&mut lock(&self.client.wait_state).is_woken) || is_due
+        std::mem::take(&mut self.client.wait_state.lock().is_woken) || is_due
     }
 
     /// Lets the client try again after a pause.
@@ -310,7 +311,7 @@ impl Waiter {
     /// Returns the reply if the timeout is over, or if CLIENT UNBLOCK has ended the wait.
     pub(crate) fn final_reply(&self) -> Option<Reply> {
         let is_over = self.deadline.is_some_and(|at| at <= Instant::now());
-        let chosen = lock(&self.client.wait_state).final_reply.take();
+        let chosen = self.client.wait_state.lock().final_reply.take();
         chosen.or(is_over.then_some(Reply::NullArray))
     }
 
@@ -324,7 +325,7 @@ impl Drop for Waiter {
     fn drop(&mut self) {
         let waiters = self.client.clients.waiters();
 
-        let mut lists = lock(&waiters.lists);
+        let mut lists = waiters.lists.lock();
         for key in &self.keys {
             let Some(of_key) = lists.get_mut(key) else {
                 continue;
@@ -345,20 +346,20 @@ impl Drop for Waiter {
         }
         waiters.exist.store(!lists.is_empty(), Relaxed);
 
-        let state = std::mem::take(&mut *lock(&self.client.wait_state));
+        let state = std::mem::take(&mut *self.client.wait_state.lock());
         waiters.blocked.fetch_sub(state.is_blocked.into(), Relaxed);
     }
 }
 
 impl Client {
     fn wake(&self) {
-        lock(&self.wait_state).is_woken = true;
+        self.wait_state.lock().is_woken = true;
         self.has_event.notify_one();
     }
 
     /// Ends a blocking command with `reply`. Returns false if the client does not wait.
     pub(crate) fn unblock(&self, reply: Reply) -> bool {
-        let mut state = lock(&self.wait_state);
+        let mut state = self.wait_state.lock();
         if state.is_blocked {
             state.final_reply = Some(reply);
             self.has_event.notify_one();

@@ -3,12 +3,11 @@
 use std::fmt;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::signal::unix::{SignalKind, signal};
-
-use crate::lock;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -72,7 +71,7 @@ impl<T: Send + Sync + 'static> Reloading<T> {
 
     /// Returns the last value that was loaded without an error.
     pub fn get(&self) -> Arc<T> {
-        Arc::clone(&lock(&self.0.value))
+        Arc::clone(&self.0.value.lock())
     }
 
     /// Loads the value again within a second after its files change, or at once on SIGHUP. Never
@@ -93,14 +92,14 @@ impl<T: Send + Sync + 'static> Reloading<T> {
 impl<T> Source<T> {
     fn reload(&self, is_forced: bool) {
         let found = versions(&self.paths);
-        let previous = std::mem::replace(&mut *lock(&self.versions), found.clone());
+        let previous = std::mem::replace(&mut *self.versions.lock(), found.clone());
         if previous == found && !is_forced {
             return;
         }
 
         match (self.load)() {
             Ok(value) => {
-                *lock(&self.value) = Arc::new(value);
+                *self.value.lock() = Arc::new(value);
                 tracing::info!("reloaded {}", self.name);
             }
             Err(error) => tracing::warn!(

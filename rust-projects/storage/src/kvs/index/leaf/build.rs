@@ -1,9 +1,10 @@
 //! Builds a leaf, from keys in order or from the records of another leaf.
 
 use std::sync::atomic::{AtomicU32, AtomicU64};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 use super::super::version::{Positions, Version};
 use super::memory::{FIXED_BYTES, block_of, entry_bytes, filling_block, long_key_bytes};

@@ -11,7 +11,6 @@ use super::{
     LEAF_MAX, LOADED_KEYS, Leaf, LeafBuilder, RECORD_WORDS, RecordAt, record_words,
     stored_key_words,
 };
-use crate::mutex::lock;
 
 /// Number of additional keys or versions for which a copy of a leaf has memory.
 const ROOM: usize = 28;
@@ -58,7 +57,7 @@ impl LeafKey<'_> {
 impl Leaf {
     /// Returns a copy without removed keys, and with room for further changes.
     pub(in crate::kvs::index) fn compacted(&self, positions: &Positions) -> Self {
-        let order = *lock(&self.order);
+        let order = *self.order.lock();
         let cells = order.cells();
 
         let mut copy = LeafBuilder::new(self.pool(), cells.len(), self.words(cells), ROOM);
@@ -68,7 +67,7 @@ impl Leaf {
 
     /// Returns a copy without spare room that shares no memory with this leaf.
     pub(in crate::kvs::index) fn reallocated(&self, positions: &Positions) -> Self {
-        let order = *lock(&self.order);
+        let order = *self.order.lock();
         let cells = order.cells();
 
         let mut copy = LeafBuilder::packed(self.pool(), self.words(cells));
@@ -166,8 +165,8 @@ impl Leaf {
 
     /// Returns one leaf with the keys of this leaf and of its `right` neighbour.
     pub(in crate::kvs::index) fn joined(&self, right: &Self, positions: &Positions) -> Self {
-        let left_order = *lock(&self.order);
-        let right_order = *lock(&right.order);
+        let left_order = *self.order.lock();
+        let right_order = *right.order.lock();
         let words = self.words(left_order.cells()) + right.words(right_order.cells());
 
         let mut both = LeafBuilder::new(self.pool(), self.len() + right.len(), words, ROOM);

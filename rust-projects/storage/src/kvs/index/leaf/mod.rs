@@ -36,10 +36,11 @@ mod copy;
 mod memory;
 mod order;
 
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
-use std::sync::{Mutex, OnceLock};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 pub(super) use self::build::LeafBuilder;
 pub(super) use self::copy::Split;
@@ -49,7 +50,6 @@ pub(super) use self::order::Order;
 use super::head::head_at;
 use super::version::{Positions, ValueLocation, Version, Visibility};
 use crate::Seq;
-use crate::mutex::lock;
 use crate::pool::Reservation;
 
 /// Number of cells in the hash table of a leaf.
@@ -559,7 +559,7 @@ impl Leaf {
         self.count.store(count + 1, Ordering::Relaxed);
         self.add_occupied(entry_bytes(key.len()) as i32);
 
-        let mut order = lock(&self.order);
+        let mut order = self.order.lock();
         order.push(free as u8);
         order.last_added = Some(free as u8);
         Ok(())
@@ -671,7 +671,7 @@ impl Leaf {
             return false;
         };
 
-        lock(&self.order).remove(at as u8);
+        self.order.lock().remove(at as u8);
         self.cells[at].location.store(0, Ordering::Release);
         self.cells[at]
             .word

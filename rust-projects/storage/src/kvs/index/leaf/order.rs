@@ -6,11 +6,11 @@
 
 use std::cmp::Ordering;
 use std::ops::{Bound, Range};
-use std::sync::MutexGuard;
+
+use parking_lot::MutexGuard;
 
 use super::{LEAF_MAX, LONG, Leaf, RecordAt, words_of};
 use crate::KeyRange;
-use crate::mutex::lock;
 
 /// The indexes of the hash table cells that have a key.
 #[derive(Debug, Clone, Copy)]
@@ -77,7 +77,7 @@ impl Leaf {
     /// Sorts the keys that were added since the last call, and returns the order. The writer
     /// removes no key while the caller holds it.
     pub(super) fn sorted_order(&self) -> MutexGuard<'_, Order> {
-        let mut order = lock(&self.order);
+        let mut order = self.order.lock();
         for next in usize::from(order.sorted_len)..order.len.into() {
             let record = self.listed_record(order.cells[next]);
             let is_before =
