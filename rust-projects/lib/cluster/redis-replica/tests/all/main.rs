@@ -6,6 +6,7 @@ mod bounds;
 mod changes;
 mod execution;
 mod forwarding;
+mod fuzz;
 mod operating;
 mod stale;
 mod support;

@@ -9,7 +9,7 @@ use raft::{Configuration, Entry, Index, Message, NodeId, WriteNumber};
 use redis_replica::{Answer, RedisReplica, Task, Work, attested_value, encode};
 use replica::{
     Actions, Client, Event, Now, PeerMessage, Recovered, Replica, Request, Settings, Snapshot,
-    SnapshotReceiver, Staging, StateEngine, StateWriter, Stop,
+    SnapshotReceiver, Staging, StateEngine, StateMachineError, StateWriter, Stop,
 };
 use resp::Reply;
 use storage::MemoryEngine;
@@ -49,7 +49,13 @@ pub(crate) struct Cluster {
     pub(crate) outrun: Vec<NodeId>,
     /// If set, snapshots are not delivered but collected here, to simulate a slow transfer.
     pub(crate) held_snapshots: Option<Vec<(NodeId, NodeId, PeerMessage)>>,
+    /// If set, it may replace each message. A server that then fails leaves `servers`.
+    pub(crate) tamper: Option<Tamper>,
+    /// Number of messages that were replaced.
+    pub(crate) tampered: usize,
 }
+
+type Tamper = Box<dyn FnMut(&PeerMessage) -> Option<PeerMessage>>;
 
 /// A new engine in memory for a received snapshot.
 pub(crate) struct MemoryStaging(pub(crate) Arc<dyn StateEngine>);
@@ -153,6 +159,8 @@ impl Cluster {
             logs: BTreeMap::new(),
             outrun: Vec::new(),
             held_snapshots: None,
+            tamper: None,
+            tampered: 0,
         };
 
         let founders = Configuration::from_voters(1..=founders);
@@ -297,21 +305,35 @@ impl Cluster {
     }
 
     fn run(&mut self, node: NodeId, task: Task) {
-        self.server(node).finish(task.run()).unwrap();
+        self.call(node, |server| server.finish(task.run()));
         self.work(node);
     }
 
     /// Does the work that a server has queued, and collects its answers.
     fn work(&mut self, node: NodeId) {
-        for work in self.server(node).take_work().unwrap() {
+        for work in self.call(node, RedisReplica::take_work).unwrap_or_default() {
             match (work, &mut self.tasks) {
                 (Work::Step(event), _) => self.step(node, event),
                 (Work::Run(task), Some(tasks)) => tasks.push((node, task)),
                 (Work::Run(task), None) => self.run(node, task),
             }
         }
-        let answers = self.server(node).take_answers();
-        self.answers.extend(answers);
+        let answers = self.call(node, |server| Ok(server.take_answers()));
+        self.answers.extend(answers.unwrap_or_default());
+    }
+
+    /// Calls a server, unless it is not running. Only forged messages may make it fail.
+    fn call<T>(
+        &mut self,
+        node: NodeId,
+        function: impl FnOnce(&mut RedisReplica) -> Result<T, StateMachineError>,
+    ) -> Option<T> {
+        let result = function(self.servers.get_mut(&node)?);
+        if let Err(error) = &result {
+            assert!(self.tamper.is_some(), "server {node} has failed: {error}");
+            self.servers.remove(&node);
+        }
+        result.ok()
     }
 
     /// Returns the answer to the request with this id and forgets it, or returns `None` if there is
@@ -345,15 +367,14 @@ impl Cluster {
     }
 
     pub(crate) fn step(&mut self, node: NodeId, event: Event) {
-        let Some(server) = self.servers.get_mut(&node) else {
-            return;
-        };
         let time = self.now.time + self.gained.get(&node).copied().unwrap_or_default();
         let skew_ms = self.skews_ms.get(&node).copied().unwrap_or(0);
         let wall_ms = self.now.wall_ms.saturating_add_signed(skew_ms);
-        let actions = server.step(Now { time, wall_ms }, event).unwrap();
-        self.handle_actions(node, actions);
-        self.work(node);
+        let now = Now { time, wall_ms };
+        if let Some(actions) = self.call(node, |server| server.step(now, event)) {
+            self.handle_actions(node, actions);
+            self.work(node);
+        }
     }
 
     /// Acts as the disk and the network of a server.
@@ -438,7 +459,9 @@ impl Cluster {
     fn deliver(&mut self) {
         while let Some((from, to, message)) = self.next_message() {
             if !self.cut_off.contains(&from) && !self.cut_off.contains(&to) {
-                self.arrive(from, to, message);
+                let forged = self.tamper.as_mut().and_then(|tamper| tamper(&message));
+                self.tampered += usize::from(forged.is_some());
+                self.arrive(from, to, forged.unwrap_or(message));
             }
         }
     }
