@@ -271,7 +271,7 @@ impl Application for Writer {
 
         // While keys have TTLs, an empty entry saves the time for the next start.
         let now = transaction.now;
-        if now.steady_ms >= transaction.logged_ms + SAVE_INTERVAL_MS
+        if now.steady_ms >= transaction.logged_ms.saturating_add(SAVE_INTERVAL_MS)
             && matches!(
                 keyspace::next_expiry(transaction.reader(), now),
                 Ok(Some(_))

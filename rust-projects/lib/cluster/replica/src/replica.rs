@@ -1,6 +1,7 @@
 //! The state of one replica, and the function that processes an event.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use raft::{
     Configuration, Core, Entry, Envelope, HardState, Index, Input, LogId, Message, NodeId, Payload,
@@ -30,6 +31,9 @@ use crate::state::error::StateMachineError;
 use crate::state::machine::{EntryOutcome, StateMachine};
 use crate::state::registry::Registry;
 use crate::state::snapshot::Snapshot;
+
+/// Limit on the delay that a leader can announce with one message. The largest entry needs minutes.
+const MAX_DELAY: Duration = Duration::from_secs(3600);
 
 /// The content of the log on disk when a server starts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -303,7 +307,7 @@ impl Replica {
                 .requests
                 .not_proposed(server, boot, sequence, attempt, why),
             PeerMessage::Delay(delay) if server.core.leader() == Some(from) => {
-                let until = server.now.time.saturating_add(delay);
+                let until = server.now.time + delay.min(MAX_DELAY);
                 server.core.expect_delay(until);
             }
             PeerMessage::Headroom(headroom) => {

@@ -162,15 +162,21 @@ fn fuzz(seed: u64) -> usize {
 
 #[test]
 fn no_message_of_a_peer_causes_a_panic() {
-    let seeds = test_support::seeds(1000);
     let mut mutated = 0;
-    for run in seeds.start * RUNS..seeds.end * RUNS {
-        let ended = std::panic::catch_unwind(|| fuzz(run));
-        mutated +=
-            ended.unwrap_or_else(|_| panic!("KEYPROOF_SEEDS={0}..{1}", run / RUNS, run / RUNS + 1));
+    let mut failed_seeds = Vec::new();
+    for seed in test_support::seeds(1000) {
+        let runs = seed * RUNS..(seed + 1) * RUNS;
+        match std::panic::catch_unwind(|| runs.map(fuzz).sum::<usize>()) {
+            Ok(count) => mutated += count,
+            Err(_) => failed_seeds.push(seed),
+        }
     }
 
     println!("the servers have received {mutated} mutated messages");
+    assert!(
+        failed_seeds.is_empty(),
+        "these seeds panic: {failed_seeds:?}"
+    );
     assert!(
         mutated as u64 > 10 * RUNS,
         "too few mutations are decodable"

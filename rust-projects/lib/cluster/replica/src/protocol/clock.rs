@@ -189,7 +189,7 @@ impl Clocks {
         match server.steady {
             // The time of the log never goes back. If it is far ahead, continue from it, because
             // TTLs would stand still otherwise.
-            Some(clock) if clock.read(now) + MAX_SKEW_MS < applied_ms => {
+            Some(clock) if clock.read(now) < applied_ms.saturating_sub(MAX_SKEW_MS) => {
                 server.steady = Some(SteadyClock::new(now, applied_ms));
             }
             Some(_) => {}
