@@ -16,6 +16,7 @@ use storage::{Batch, Direction, Reader};
 
 use crate::error::{CommandResult, Stop};
 use crate::keyspace::{Column, Kind, Large, Metadata, RECORD_PREFIX_BYTES};
+pub use crate::types::ranks::{ExactScan, Segment};
 use crate::types::{Collection, MEMBER_TAG, pages, ranks};
 use crate::{Context, Database, Error, LocalState};
 
@@ -29,24 +30,6 @@ const BASE_CHANGES: u64 = 256;
 const CHANGES_PER_RECORD: u64 = 4;
 /// Average size above which the records of a collection count as long.
 const LONG_RECORD_BYTES: u64 = 16 << 10;
-
-/// A part of the score index of a sorted set.
-#[derive(Debug)]
-pub struct Segment {
-    /// The engine keys of the part.
-    pub keys: Range<Bytes>,
-    /// How to read the part, if it is the first or the last bucket.
-    pub exact_scan: Option<ExactScan>,
-}
-
-/// A scan that returns all keys of a [`Segment`], and stops before the tombstones beyond them.
-#[derive(Debug, Clone, Copy)]
-pub struct ExactScan {
-    /// The direction, which leads towards the tombstones.
-    pub direction: Direction,
-    /// The number of keys. A scan that asks for one more passes all the tombstones.
-    pub limit: u32,
-}
 
 /// Returns the key of a record within its collection; `None` for other engine keys.
 fn record_key(engine_key: &[u8]) -> Option<&[u8]> {

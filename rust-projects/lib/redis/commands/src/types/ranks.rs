@@ -18,13 +18,13 @@
 //! with Inserts and Deletes: Why Free-at-Empty Is Better Than Merge-at-Half*, JCSS 47, 1993).
 
 use std::borrow::Cow;
+use std::ops::Range;
 
 use bytes::Bytes;
 use storage::{Direction, KeyRange};
 
 use super::{Collection, Stored};
 use crate::keyspace::{put_bytes, put_number, split_bytes, split_number};
-use crate::remote::{ExactScan, Segment};
 use crate::{Error, Result};
 
 /// The first byte of all keys in the score index, and so the bound of the first bucket.
@@ -108,6 +108,24 @@ pub(super) fn key_at(set: &Collection<'_>, rank: u64) -> Result<Bytes> {
     };
     let key = set.nth_key(&keys, direction, skipped as usize)?;
     key.ok_or_else(|| set.damaged())
+}
+
+/// A part of the score index of a sorted set.
+#[derive(Debug)]
+pub struct Segment {
+    /// The engine keys of the part.
+    pub keys: Range<Bytes>,
+    /// How to read the part, if it is the first or the last bucket.
+    pub exact_scan: Option<ExactScan>,
+}
+
+/// A scan that returns all keys of a [`Segment`], and stops before the tombstones beyond them.
+#[derive(Debug, Clone, Copy)]
+pub struct ExactScan {
+    /// The direction, which leads towards the tombstones.
+    pub direction: Direction,
+    /// The number of keys. A scan that asks for one more passes all the tombstones.
+    pub limit: u32,
 }
 
 /// Returns the part of the index in which a scan from `position` begins: the first bucket, the last

@@ -157,7 +157,7 @@ impl Clients {
         stats: Arc<Stats>,
     ) -> Self {
         let settings = Arc::new(settings);
-        crate::runtime::resident_memory::follow(&settings);
+        crate::resident_memory::follow(&settings);
 
         Self {
             memory: settings.memory().reserve(Part::Clients),

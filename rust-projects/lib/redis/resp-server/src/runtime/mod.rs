@@ -13,5 +13,4 @@ pub(crate) mod open_files;
 pub(crate) mod process;
 pub mod prometheus;
 pub(crate) mod reloading;
-pub(crate) mod resident_memory;
 pub mod tls;
