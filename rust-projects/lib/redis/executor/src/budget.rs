@@ -142,7 +142,7 @@ impl Meter<'_> {
         self.read_bytes.load(Relaxed)
     }
 
-    #[inline]
+    #[inline(always)]
     fn count(&self, bytes: usize) -> storage::Result<()> {
         let total = self.read_bytes() + RECORD_BYTES + bytes;
         self.read_bytes.store(total, Relaxed);
@@ -152,18 +152,20 @@ impl Meter<'_> {
             return Err(storage::Error::TooSlow);
         }
 
-        self.note(self.memory.check())
+        self.memory.check().map_err(|error| self.note(error))
     }
 
-    /// Turns the result of a check of the memory into that of a read.
-    #[inline]
-    fn note(&self, checked: Result<()>) -> storage::Result<()> {
-        checked.map_err(|error| {
-            if let Error::TooLittleMemory(free_bytes) = error {
-                let _ = self.lacked_memory.set(free_bytes);
-            }
-            storage::Error::TooSlow
-        })
+    /// Turns a failed check of the memory into the error of a read.
+    #[cold]
+    #[allow(
+        clippy::needless_pass_by_value,
+        reason = "keeps the drop out of each read"
+    )]
+    fn note(&self, error: Error) -> storage::Error {
+        if let Error::TooLittleMemory(free_bytes) = error {
+            let _ = self.lacked_memory.set(free_bytes);
+        }
+        storage::Error::TooSlow
     }
 
     /// Adds the budget's advice to an error of `request` about its limits.
@@ -306,7 +308,8 @@ impl Reader for Metered<'_> {
         let memory = self.meter.memory;
         if memory.has_local_index() {
             let keys = self.reader.count_keys(range)? as usize;
-            self.meter.note(memory.check_with(keys * RECORD_BYTES))?;
+            let reserved = memory.check_with(keys * RECORD_BYTES);
+            reserved.map_err(|error| self.meter.note(error))?;
         }
 
         let lens = self.reader.value_lens(range)?;
