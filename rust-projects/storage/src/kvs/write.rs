@@ -70,8 +70,9 @@ impl EngineInner {
         let max_len = work.frame_bound();
         let mut may_stall = self.options.background;
         loop {
-            self.check_poison()?;
+            // Check under the lock, because `finish` may have closed the log during the wait.
             let mut writer = self.writer.lock();
+            self.check_poison()?;
 
             if may_stall && self.is_compaction_behind(writer.key_memory) {
                 drop(writer);
