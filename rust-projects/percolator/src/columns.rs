@@ -134,7 +134,7 @@ impl<'a> MvccReader<'a> {
     fn last_change(&self, key: &[u8], ts: Timestamp) -> Result<Option<(Timestamp, Write)>> {
         let mut records = self.records(key, ts);
         let mut passed = 0;
-        let mut newest_lock = None;
+        let mut locked: Option<Unchanged> = None;
         let mut cached = None;
 
         let change = loop {
@@ -143,7 +143,12 @@ impl<'a> MvccReader<'a> {
             };
             match write.kind {
                 WriteKind::Put | WriteKind::Delete => break Some((commit_ts, write)),
-                WriteKind::Lock => newest_lock = newest_lock.or(Some(commit_ts)),
+                WriteKind::Lock => {
+                    locked = Some(Unchanged {
+                        since: commit_ts,
+                        until: locked.map_or(commit_ts, |newer| newer.until),
+                    });
+                }
                 // A rollback does not keep other transactions from committing below it.
                 WriteKind::Rollback => {}
             }
@@ -160,10 +165,14 @@ impl<'a> MvccReader<'a> {
         };
 
         if passed >= SHORT_RUN
-            && let Some((cache, until)) = self.last_changes.zip(newest_lock)
+            && let Some((cache, mut period)) = self.last_changes.zip(locked)
         {
-            let since = change.as_ref().map_or(Timestamp::ZERO, |(ts, _)| *ts);
-            cache.insert(key, Unchanged { since, until });
+            // Without a change, the period begins at the oldest lock record. An older snapshot
+            // may still have the changes below it, which garbage collection has removed here.
+            if let Some((commit_ts, _)) = &change {
+                period.since = *commit_ts;
+            }
+            cache.insert(key, period);
         }
         Ok(change)
     }

@@ -27,7 +27,7 @@ const ENTRY_BYTES: usize = 96;
 /// A period in which a key has not changed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Unchanged {
-    /// Commit timestamp of the last put or deletion; [`Timestamp::ZERO`] if there was none.
+    /// Commit timestamp of the last put or deletion, or else of the oldest lock record.
     pub(crate) since: Timestamp,
     /// Commit timestamp of a later lock record.
     pub(crate) until: Timestamp,

@@ -6,7 +6,7 @@ use percolator::{
     Rollback, Timestamp,
 };
 use proptest::prelude::*;
-use storage::{Direction, Engine, KeyRange, MemoryEngine, Reader};
+use storage::{Direction, Engine, KeyRange, MemoryEngine, Reader, Snapshots};
 
 const KEY: Bytes = Bytes::from_static(b"k");
 
@@ -62,6 +62,31 @@ fn read_does_not_pass_the_same_lock_records_again() {
         assert!(read(uncached).is_err());
         assert_eq!(read(uncached.with_cache(&cache)).unwrap(), expected);
     }
+}
+
+#[test]
+fn snapshot_from_before_a_collection_keeps_its_value() {
+    let engine = MemoryEngine::new();
+    transact(&engine, Intent::Put("value".into()), 1, 2);
+    transact(&engine, Intent::Lock, 3, 4);
+    transact(&engine, Intent::Lock, 5, 6);
+    transact(&engine, Intent::Delete, 9, 10);
+    transact(&engine, Intent::Lock, 21, 22);
+    transact(&engine, Intent::Lock, 23, 24);
+    let snapshot = engine.snapshot().unwrap();
+
+    let collect = Collect {
+        keys: vec![KEY],
+        safe_point: Timestamp(15),
+    };
+    execute(&engine, &collect);
+
+    let cache = LastChanges::default();
+    let current = MvccReader::new(&engine).with_cache(&cache);
+    assert_eq!(current.value(&KEY, Timestamp(30)).unwrap(), None);
+
+    let old = MvccReader::new(&*snapshot).with_cache(&cache);
+    assert_eq!(old.value(&KEY, Timestamp(7)).unwrap().unwrap(), "value");
 }
 
 proptest! {
