@@ -187,14 +187,14 @@ pub fn execute(
     }
 
     let start = effects.batch.len();
+    let earlier_messages = effects.messages.len();
     let result = catch_panic(|| {
-        if context.is_full && view.local.reserve() != Reserve::Spent {
-            run_on_reserve(request, &context, view.watcher, budget, effects)
+        let reply = if context.is_full && view.local.reserve() != Reserve::Spent {
+            run_on_reserve(request, &context, view.watcher, budget, effects)?
         } else {
-            run(&request.body, &context, view.watcher, budget, effects)
-        }
-    });
-    let result = result.and_then(|reply| {
+            run(&request.body, &context, view.watcher, budget, effects)?
+        };
+
         if effects.batch.len() > start {
             let written_bytes = size(&effects.batch.ops()[start..]);
             // A single command checks the size of its reply itself, before it builds the reply.
@@ -217,6 +217,7 @@ pub fn execute(
 
     result.map_err(|error| {
         effects.batch.truncate(start);
+        effects.messages.truncate(earlier_messages);
         reader.meter.explain(error, request)
     })
 }
