@@ -43,7 +43,7 @@ const IDENTITY_EXAMPLES: &str = "\
 Examples:
   zk-prove merkle new-identity --secret ann.secret
   zk-prove merkle new-identity --secret ben.secret --label example.com \\
-      --seed <(cast wallet sign --account ben 'My secret identity at example.com')
+      --seed <(cast wallet sign --account ben 'My secret key at example.com')
   zk-prove merkle leaf --secret ben.secret";
 
 /// Signal anonymously in a group, with a Merkle membership proof
