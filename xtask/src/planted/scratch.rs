@@ -63,11 +63,21 @@ impl Scratch {
     /// Reads the original files. [`Scratch::refresh`] then creates the copy in `folder`.
     pub(crate) fn new(folder: &Path) -> Result<Self, Error> {
         let mut files = BTreeMap::new();
-        for file in tidy::files()? {
+        let mut pending = tidy::files()?;
+        while let Some(file) = pending.pop() {
             let path = root().join(&file);
-            let content = fs::read(&path).map_err(cannot(format!("read {}", path.display())))?;
-            files.insert(file, content);
+            let unreadable = || cannot(format!("read {}", path.display()));
+
+            // Git lists a symbolic link to a directory as one file.
+            if path.is_dir() {
+                for entry in fs::read_dir(&path).map_err(unreadable())? {
+                    pending.push(file.join(entry.map_err(unreadable())?.file_name()));
+                }
+            } else {
+                files.insert(file, fs::read(&path).map_err(unreadable())?);
+            }
         }
+
         Ok(Self {
             files,
             sources: folder.join("workspace"),
@@ -257,5 +267,11 @@ mod tests {
         assert_eq!(test_program(&artifact(false, r#""/t/a""#)), None);
         assert_eq!(test_program(&artifact(true, "null")), None);
         assert_eq!(test_program(r#"{"reason":"build-finished"}"#), None);
+    }
+
+    #[test]
+    fn every_file_of_the_workspace_can_be_read() {
+        let scratch = Scratch::new(Path::new("unused")).unwrap();
+        assert!(scratch.files.contains_key(Path::new("Cargo.toml")));
     }
 }
