@@ -59,8 +59,10 @@ impl Sessions {
 
         // Raise `low` as far as possible, so that `above` stays small.
         session.low = session.low.max(origin.oldest.saturating_sub(1));
-        while session.above.remove(&(session.low + 1)) {
-            session.low += 1;
+        while let Some(next) = session.low.checked_add(1)
+            && session.above.remove(&next)
+        {
+            session.low = next;
         }
         session
             .above
@@ -112,6 +114,14 @@ mod tests {
             sessions.insert(&origin(3, 1, 1)),
             "after a new start, requests must be counted from 1 again"
         );
+    }
+
+    #[test]
+    fn largest_sequence_number_is_applied_once() {
+        let mut sessions = Sessions::default();
+        let last = origin(1, u64::MAX, u64::MAX);
+        assert!(sessions.insert(&last));
+        assert!(!sessions.insert(&last));
     }
 
     proptest! {
