@@ -61,21 +61,30 @@ impl Workload {
         })
     }
 
-    /// Waits until each kind of operation has succeeded once more.
+    /// Waits until each kind of operation has succeeded once more. Fails at once after an invalid
+    /// reply, because damaged data can keep an operation from ever succeeding again.
     pub(crate) fn await_each_operation(&self) -> test_support::Result<()> {
         let mut seen = self.events().len();
         let mut kinds = HashSet::new();
         let done = poll(DEADLINE, || {
             let events = self.events();
-            let succeeded = events[seen..].iter().filter(|event| event.outcome.is_ok());
-            kinds.extend(succeeded.map(|event| event.operation.kind()));
+            for event in &events[seen..] {
+                match event.outcome {
+                    Ok(_) => _ = kinds.insert(event.operation.kind()),
+                    Err(Failure::Invalid(_)) => {
+                        return Some(Err(failure("stopped after an invalid reply")));
+                    }
+                    Err(_) => {}
+                }
+            }
+
             seen = events.len();
-            (kinds.len() == Operation::KINDS).then_some(())
+            (kinds.len() == Operation::KINDS).then_some(Ok(()))
         });
-        done.ok_or_else(|| {
-            failure(format!(
+        done.unwrap_or_else(|| {
+            Err(failure(format!(
                 "only these operations succeeded within {DEADLINE:?}: {kinds:?}"
-            ))
+            )))
         })
     }
 
