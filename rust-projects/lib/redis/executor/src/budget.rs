@@ -152,17 +152,13 @@ impl Meter<'_> {
             return Err(storage::Error::TooSlow);
         }
 
-        self.memory.check().map_err(|error| self.note(error))
+        self.memory.check().map_err(|error| self.note(&error))
     }
 
     /// Turns a failed check of the memory into the error of a read.
     #[cold]
-    #[allow(
-        clippy::needless_pass_by_value,
-        reason = "keeps the drop out of each read"
-    )]
-    fn note(&self, error: Error) -> storage::Error {
-        if let Error::TooLittleMemory(free_bytes) = error {
+    fn note(&self, error: &Error) -> storage::Error {
+        if let Error::TooLittleMemory(free_bytes) = *error {
             let _ = self.lacked_memory.set(free_bytes);
         }
         storage::Error::TooSlow
@@ -309,7 +305,7 @@ impl Reader for Metered<'_> {
         if memory.has_local_index() {
             let keys = self.reader.count_keys(range)? as usize;
             let reserved = memory.check_with(keys * RECORD_BYTES);
-            reserved.map_err(|error| self.meter.note(error))?;
+            reserved.map_err(|error| self.meter.note(&error))?;
         }
 
         let lens = self.reader.value_lens(range)?;

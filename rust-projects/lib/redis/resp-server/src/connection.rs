@@ -149,7 +149,7 @@ impl<'a, B: Backend> Connection<'a, B> {
     /// Carries out the decision of the drain. Returns the action that replaces `next`.
     async fn continue_drain(&mut self, since_stop: Duration, next: Next) -> io::Result<Next> {
         match self.drain.decide(since_stop, self.exchange(next)) {
-            Decision::GoOn => return Ok(next),
+            Decision::Continue => return Ok(next),
             Decision::WaitForMore(gap) => {
                 let receive = poll_fn(|context| self.poll_receive(context));
                 if time::timeout(gap, receive).await.unwrap_or(Ok(0))? > 0 {

@@ -48,12 +48,12 @@ impl Exchange {
     }
 }
 
-/// What a connection does with the replies of a pass.
+/// The action that a connection takes on its pending replies while the server drains.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Decision {
-    /// Send them, and go on.
-    GoOn,
-    /// Hold them back for this long. Go on if the client sends more, and otherwise close.
+    /// Send them, and keep the connection open.
+    Continue,
+    /// Hold them back for this long. Continue if the client sends more, and otherwise close.
     WaitForMore(Duration),
     /// Send them together with the end of the stream.
     Close,
@@ -81,7 +81,7 @@ impl Drain {
         if self.is_last_pass {
             Decision::Close
         } else if !exchange.ends() {
-            Decision::GoOn
+            Decision::Continue
         } else if since_stop <= GRACE / 2 {
             Decision::WaitForMore(PIPELINE_GAP)
         } else {
@@ -99,7 +99,7 @@ pub(crate) async fn silence(stop: &SetOnce<Instant>, last_active: Instant) {
 
 #[cfg(test)]
 mod tests {
-    use super::Decision::{Close, GoOn, WaitForMore};
+    use super::Decision::{Close, Continue, WaitForMore};
     use super::*;
 
     const ENDED: Exchange = Exchange {
@@ -126,13 +126,13 @@ mod tests {
             (0, 0, ENDED, WaitForMore(PIPELINE_GAP)),
             (0, 1000, ENDED, WaitForMore(PIPELINE_GAP)),
             (0, 1001, ENDED, Close),
-            (0, 0, blocked, GoOn),
-            (0, 0, pipelined, GoOn),
-            (0, 0, checked, GoOn),
-            (2000, 2000, watching, GoOn),
+            (0, 0, blocked, Continue),
+            (0, 0, pipelined, Continue),
+            (0, 0, checked, Continue),
+            (2000, 2000, watching, Continue),
             (2001, 2001, watching, Close),
             // The requests that have arrived during a slow pass get another one.
-            (0, 9000, pipelined, GoOn),
+            (0, 9000, pipelined, Continue),
         ] {
             let mut drain = Drain::default();
             drain.begin_pass(Duration::from_millis(began_ms));

@@ -1,4 +1,4 @@
-//! What a server's process needs besides RESP: memory, files, signals, the log, TLS and HTTP.
+//! Process-wide services: the memory budget, file limits, signals, logging, TLS and HTTP.
 //!
 //! `kvs-server` and `kvs-node` also use these parts for their other ports and their storage. For
 //! example, the memory budget sizes the Raft log and the engine's index.
