@@ -1,4 +1,14 @@
 //! The state that all parts of the engine share.
+//!
+//! # Lock ordering
+//!
+//! Threads must acquire these locks in ascending order of rank, or they can deadlock. No thread
+//! holds two locks of the same rank.
+//!
+//! 1. `housekeeping`
+//! 2. `committer`, `rotation`, `listed`
+//! 3. `writer`, the lock of the [`Reserve`]
+//! 4. `syncing`, the lock of the [`Registry`], a slot of the [`Ring`]
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -47,6 +57,7 @@ pub(super) struct EngineInner {
     /// Background work takes this lock for one slice after the other. With the mutex of the
     /// standard library, which is unfair, a client would wait until all slices are done.
     pub(super) writer: parking_lot::Mutex<Writer>,
+    /// Held while batches are written to a file, and while their commit syncs it.
     pub(super) committer: Mutex<Committer>,
     pub(super) group: Group,
     /// Wakes the background threads.
