@@ -291,7 +291,7 @@ impl Backend for LocalBackend {
 
     fn unwatch(&mut self, watches: &[Watch]) {
         if let Ok(_gate_guard) = self.store.gate.try_read() {
-            self.store.state.lock().executor.unwatch(watches);
+            self.store.lock_state().executor.unwatch(watches);
         }
     }
 }

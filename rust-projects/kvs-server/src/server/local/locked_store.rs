@@ -1,11 +1,11 @@
 //! The work under the lock of the [`Store`].
 
 use std::cell::RefCell;
+use std::sync::MutexGuard;
 use std::time::Duration;
 
 use commands::clock::StoreTime;
 use executor::{Budget, Effects, Error, Executor, Request, Result};
-use parking_lot::MutexGuard;
 use resp::Reply;
 use storage::{Reader, Seq};
 
@@ -74,7 +74,7 @@ pub(super) struct LockedStore<'a> {
 impl<'a> LockedStore<'a> {
     /// Begins a turn on a thread that serves connections.
     pub(super) fn new(store: &'a Store) -> Self {
-        let mut state = store.state.lock();
+        let mut state = store.lock_state();
         state.pending.get_mut().clear();
 
         let settings = store.host.clients.settings().data();

@@ -23,14 +23,13 @@ mod snapshot_reads;
 #[cfg(test)]
 mod tests;
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use commands::eviction::Policy;
 use commands::{LocalState, keyspace};
 use executor::{Budget, EXPIRY_INTERVAL, Executor, Request, RunningScripts, View};
-use parking_lot::Mutex;
 use resp_server::{Client, Clients};
 use storage::pool::Reservation;
 use storage::{EngineKind, Limits};
@@ -63,13 +62,15 @@ pub(super) struct Store {
     /// Each turn holds this lock before it takes that of `state`: a long script for writing, all
     /// others for reading. So no thread that serves connections blocks during a long script.
     gate: Arc<RwLock<()>>,
+    /// Connection threads contend for this lock on every turn. `parking_lot` would yield the CPU
+    /// repeatedly before it sleeps, which costs pipelined requests about 3 % more CPU time.
     state: Mutex<State>,
     /// False if the engine has no cheap snapshots, so that long reads must keep the lock.
     has_snapshots: bool,
     pool: ReaderPool,
     running_scripts: RunningScripts,
     outbox: Outbox,
-    committing: Mutex<Option<JoinHandle<()>>>,
+    committing: parking_lot::Mutex<Option<JoinHandle<()>>>,
     /// Held for as long as the engine is open.
     _engine_memory: Option<Reservation>,
 }
@@ -100,7 +101,7 @@ impl Data for Store {
     fn close(&self) -> Result<(), ServerError> {
         // Do not wait for a script that has not noticed its end.
         if let Ok(_gate_guard) = self.gate.try_read() {
-            self.state.lock().time.save();
+            self.lock_state().time.save();
         }
 
         self.host.committer.stop(self.committing.lock().take());
@@ -166,11 +167,17 @@ impl Store {
             state: Mutex::new(State::new(executor, time)),
             running_scripts,
             outbox: Outbox::default(),
-            committing: Mutex::new(thread),
+            committing: parking_lot::Mutex::new(thread),
             _engine_memory: opened.memory,
         };
         store.local.set_host(&store.host);
         Ok(Arc::new(store))
+    }
+
+    /// Takes the store's lock. Poisoning is ignored, because each turn begins by discarding the
+    /// pending changes.
+    fn lock_state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Commits writes, removes expired keys and follows the wall clock. This task must run as long

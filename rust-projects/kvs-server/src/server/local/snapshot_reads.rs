@@ -78,7 +78,7 @@ impl Store {
 
     async fn snapshot(&self) -> Option<Snapshot> {
         let _gate_guard = self.gate.read().await;
-        let _state = self.state.lock();
+        let _state = self.lock_state();
         if self.host.committer.has_failed() {
             return None;
         }

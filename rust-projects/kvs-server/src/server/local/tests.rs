@@ -212,7 +212,7 @@ fn read_from_the_disk_does_not_delay_other_clients() {
 
         // With a stopped clock, the script never counts as long, which would make it keep the lock.
         let local = Arc::clone(&server.store.local);
-        server.store.state.lock().executor = Executor::new(local, 0, || Duration::ZERO);
+        server.store.lock_state().executor = Executor::new(local, 0, || Duration::ZERO);
 
         // While the request waits for the disk, the key changes. The reply must use the new value.
         server.disk.hold_reads(true);
