@@ -5,10 +5,11 @@
 //! Threads must acquire these locks in ascending order of rank, or they can deadlock. No thread
 //! holds two locks of the same rank.
 //!
-//! 1. `housekeeping`
-//! 2. `committer`, `rotation`, `listed`
-//! 3. `writer`, the lock of the [`Reserve`]
-//! 4. `syncing`, the lock of the [`Registry`], a slot of the [`Ring`]
+//! 1. `checkpointing`
+//! 2. `housekeeping`
+//! 3. `committer`, `rotation`, `listed`
+//! 4. `writer`, the lock of the [`Reserve`]
+//! 5. `syncing`, the lock of the [`Registry`], a slot of the [`Ring`]
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
