@@ -64,11 +64,6 @@ fn for_keys(server: &Server, command: &str, numbers: impl Iterator<Item = u32>, 
     }
 }
 
-fn assert_within_budget(server: &Server) {
-    let peak_mib = test_support::memory_bytes(server.process.id(), "VmHWM") >> 20;
-    assert!(peak_mib <= 256, "{peak_mib} MiB");
-}
-
 #[test]
 #[ignore = "slow"]
 fn random_writes_after_a_restart_stay_within_the_budget() {
@@ -78,7 +73,7 @@ fn random_writes_after_a_restart_stay_within_the_budget() {
 
     let server = crate::harness::start(dir.path(), &FLAGS);
     assert!(for_keys(&server, "MSET", 1_100_000.., 56) > 100_000);
-    assert_within_budget(&server);
+    memory_budget::check_peak(server.process.id(), "the restart");
 }
 
 #[test]
@@ -98,7 +93,7 @@ fn memory_of_scattered_deleted_keys_holds_longer_ones() {
         next += for_keys(&server, "MSET", next.., 500);
         server.info("used_memory") >= server.info("maxmemory")
     });
-    assert_within_budget(&server);
+    memory_budget::check_peak(server.process.id(), "refilling the store");
 }
 
 #[test]
