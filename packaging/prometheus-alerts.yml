@@ -93,6 +93,11 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The cluster accepts no writes. Check whether more than half of the nodes are running."
+      - alert: KeyproofNodeUntrusted
+        expr: max without (instance) (kvs_raft_peer_untrusted) == 1
+        labels: { severity: critical }
+        annotations:
+          summary: "Node {{ $labels.peer }} has stopped on evidence of a rollback or a divergence. Keep its data directory, and replace it."
       - alert: KeyproofLeaderChanges
         expr: increase(kvs_leader_changes_total[10m]) > 3
         labels: { severity: warning }

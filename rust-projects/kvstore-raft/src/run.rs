@@ -8,8 +8,7 @@ use std::num::NonZero;
 use std::pin::pin;
 use std::sync::{Arc, OnceLock};
 
-use raft::NodeId;
-use replica::{Settings, Stop};
+use replica::{Settings, StateMachineError, Stop};
 use tokio::runtime::{Builder, Handle, Runtime};
 
 use crate::auth::access::AccessError;
@@ -20,9 +19,10 @@ use crate::bootstrap::join::{bootstrap_or_join, member, record_conflict};
 use crate::config::{CommonSettings, Config};
 use crate::data_dir::DataDirError;
 use crate::data_dir::identity::{Claim, Identity};
+use crate::data_dir::marker::Marker;
 use crate::data_dir::open::open_states;
 use crate::node::cluster_state::{ClusterState, Shared};
-use crate::node::peers::Service;
+use crate::node::peers::{Service, report_untrusted};
 use crate::node::request_queue::NodeHandle;
 use crate::node::signer::serve_committee;
 use crate::node::signing_key::Signer;
@@ -136,6 +136,9 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
     }
     let (identity, token) = member?;
     shared.settle(&identity, &token);
+    if let Some(evidence) = Marker::Untrusted.read(&config.data_dir)? {
+        return Err(untrusted(&shared, &config, evidence).await);
+    }
 
     let opened = open_states(
         inbox.timed_files(),
@@ -153,7 +156,8 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
         incoming: Arc::new(incoming),
     };
     supervisor.spawn_watchers(&mut services.tasks);
-    let mut ended = std::pin::pin!(on_new_thread(|| supervisor.run()));
+    let joined = on_new_thread(|| supervisor.run());
+    let mut ended = pin!(async { ended_with(joined.await, &shared, &config).await });
     let committee = serve_committee(shared.clone(), inbox.clone());
     services.tasks.spawn(committee);
 
@@ -162,14 +166,14 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
         () = stop => None,
         served = services.tasks.join_next() => Some(RunError::Service(format!("{served:?}"))),
         () = shared.until(|view| view.is_expected_elsewhere), if starts_alone => Some(record_conflict(&config.data_dir).into()),
-        joined = &mut ended => return ended_with(joined, config.id),
+        ended = &mut ended => return ended,
     };
 
     if failed.is_none() {
         services.drain(config.election_timeout).await;
     }
     inbox.stop();
-    let ended = ended_with(ended.await, config.id);
+    let ended = ended.await;
     services.tasks.shutdown().await;
     ended.and(failed.map_or(Ok(()), Err))
 }
@@ -209,13 +213,37 @@ fn initial_state(config: &Config, authenticator: &Authenticator) -> Shared {
     })
 }
 
-fn ended_with(joined: io::Result<Result<Stop, NodeError>>, node: NodeId) -> Result<(), RunError> {
+/// Returns the result of the run, given that of the node's thread.
+async fn ended_with(
+    joined: io::Result<Result<Stop, NodeError>>,
+    shared: &Shared,
+    config: &Config,
+) -> Result<(), RunError> {
     match joined {
         Ok(Ok(Stop::Asked)) => Ok(()),
-        Ok(Ok(Stop::Removed)) => Err(RunError::Removed(node)),
+        Ok(Ok(Stop::Removed)) => Err(RunError::Removed(config.id)),
+        Ok(Err(NodeError::StateMachine(StateMachineError::Untrusted(evidence)))) => {
+            Marker::Untrusted.write(&config.data_dir, &format!("{evidence}\n"));
+            Err(untrusted(shared, config, evidence.to_string()).await)
+        }
         Ok(Err(NodeError::DataDir(error))) => Err(error.into()),
         Ok(Err(error)) => Err(error.into()),
         Err(error) => Err(RunError::Service(error.to_string())),
+    }
+}
+
+/// Tells the other members that this node cannot be trusted, and returns the error that stops it.
+async fn untrusted(shared: &Shared, config: &Config, mut evidence: String) -> RunError {
+    // The disk was too full to store it.
+    if evidence.is_empty() {
+        evidence = "the log of an earlier run gives the reason".to_owned();
+    }
+
+    report_untrusted(shared, config, &evidence).await;
+    RunError::Untrusted {
+        node: config.id,
+        dir: config.data_dir.clone(),
+        evidence,
     }
 }
 

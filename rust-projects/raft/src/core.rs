@@ -184,6 +184,9 @@ pub struct Core {
     pub(crate) log: Log,
     pub(crate) writes: Writes,
     pub(crate) committed: Index,
+    /// The highest commit index from a heartbeat that this server has not adopted yet. According
+    /// to the leader, this server has acknowledged the entries up to it.
+    pub(crate) acknowledged: Index,
     /// Index of the last entry that was returned to the caller to be applied.
     pub(crate) applied: Index,
     pub(crate) role: RoleState,
@@ -221,6 +224,7 @@ impl Core {
             writes: Writes::new(log.last().index),
             log,
             committed: applied,
+            acknowledged: 0,
             applied,
             role: RoleState::Follower,
             leader: None,
@@ -419,6 +423,12 @@ impl Core {
     /// applied. An entry can be committed before it is durable on this server. If such an entry
     /// were applied, the state machine could be ahead of the log after a crash.
     pub(crate) fn output_committed(&mut self) {
+        // The term must be durable too. A server that forgot it in a crash would take a deposed
+        // leader for the current one, and that leader's log for evidence of a rollback.
+        if !self.writes.is_durable(self.writes.hard_state()) {
+            return;
+        }
+
         let last = self.committed.min(self.writes.stable());
         if last > self.applied {
             let entries = self.log.range(self.applied + 1, last).cloned();

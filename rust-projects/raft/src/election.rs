@@ -14,7 +14,7 @@ use crate::{HardState, LogId, Message, NodeId, Payload, ReadState, Term, Time};
 pub(crate) enum ElectionCause {
     /// A majority would vote for this server.
     PreVoteWon,
-    /// The leader transfers its leadership to this server.
+    /// The leader has given up its term, and has chosen this server.
     Transfer,
 }
 

@@ -7,7 +7,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::{ChangeError, Entry, Envelope, Index, LogId, NodeId, SnapshotMeta, Write, WriteNumber};
+use crate::{
+    ChangeError, Entry, Envelope, Index, LogId, NodeId, Rollback, SnapshotMeta, Write, WriteNumber,
+};
 
 /// A point in time, as the duration since a fixed origin that the caller chooses.
 pub type Time = Duration;
@@ -121,6 +123,9 @@ pub enum Refused {
 /// delays a message only if [`Outgoing::after`] names a write that is not durable yet.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Outputs {
+    /// Evidence that this server or another one has lost durable state. The core has ignored the
+    /// message that contained it, and the caller must stop this server.
+    pub rollback: Option<Rollback>,
     /// A write to disk. When it is durable, the caller passes [`Input::Persisted`].
     pub write: Option<Write>,
     /// Messages to send.

@@ -106,7 +106,8 @@
 //! 6. `reads.rs`: linearizable reads.
 //! 7. `membership.rs` and `snapshot.rs`: the other parts of the paper, in any order.
 //! 8. `catch_up.rs` and `liveness.rs`: help for slow followers and busy leaders.
-//! 9. `invariants.rs`: the rules that each step must keep.
+//! 9. `invariants.rs`: the rules that each step must keep. `rollback.rs`: the evidence that a
+//!    server has lost durable state.
 //!
 //! The files in `tests/scenarios` are commented transcripts of hard cases, such as Figure 8.
 
@@ -126,6 +127,7 @@ mod random;
 mod reads;
 mod receive;
 mod replication;
+mod rollback;
 mod snapshot;
 mod types;
 mod writes;
@@ -136,6 +138,7 @@ pub use input::{Input, Outgoing, Outputs, ReadState, Refused, Time};
 pub use liveness::{Liveness, MAX_BUSY_TIMEOUTS};
 pub use message::{Appended, Envelope, Message};
 pub use progress::FlowControl;
+pub use rollback::Rollback;
 pub use types::{
     Entry, HardState, Index, LogId, NodeId, Payload, SnapshotMeta, Term, Write, WriteNumber,
 };

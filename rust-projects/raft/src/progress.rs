@@ -231,8 +231,9 @@ impl Progress {
             _ => return,
         };
 
-        // A follower that refuses an entry that it had acknowledged has lost this entry. It would
-        // refuse the same message again, so the leader waits for the next heartbeat.
+        // A follower that refuses an entry that it had acknowledged has lost this entry, unless
+        // the answer is delayed. It would refuse the same message again, so the leader waits for
+        // the next heartbeat, from which the follower learns of its loss.
         let waiting = next > previous;
         self.next = next;
         self.state = State::Probe { waiting };

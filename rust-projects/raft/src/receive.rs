@@ -77,6 +77,10 @@ impl Core {
         if to != self.config.id || from == to {
             return;
         }
+        if let Some(rollback) = self.find_rollback(term, &message) {
+            self.out.rollback = Some(rollback);
+            return;
+        }
 
         match message {
             Message::PreVote { .. } | Message::Vote { forced: false, .. }

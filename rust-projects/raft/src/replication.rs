@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use crate::core::{Core, RoleState};
+use crate::election::ElectionCause;
 use crate::leader::Leader;
 use crate::progress::{IfNoEntries, NextAction, Progress};
 use crate::{Appended, Entry, Index, LogId, Message, NodeId, Payload, Refused, Time};
@@ -122,10 +123,18 @@ impl Core {
         progress.heard = self.now;
 
         match outcome {
+            // The follower has committed entries that this leader lacks, so after a rollback two
+            // leaders have used this term. An entry of a new term lets the follower see that.
+            Appended::Matched(index) if index > last => {
+                self.become_follower(self.hard_state.term, None);
+                if self.may_campaign() {
+                    self.start_election(ElectionCause::Transfer);
+                }
+            }
             Appended::Matched(index) => {
                 let old_matched = progress.matched;
                 let old_committed = self.committed;
-                let has_advanced = progress.record_match(index.min(last), &self.log);
+                let has_advanced = progress.record_match(index, &self.log);
                 if has_advanced {
                     self.advance_commit();
                     if self.committed == old_committed {
@@ -379,7 +388,14 @@ impl Core {
         committed: Index,
         round: u64,
     ) {
-        self.commit_to(committed.min(self.log.last().index));
+        // A heartbeat has no consistency check. After a rollback, entries of earlier terms may be
+        // other ones than this server has acknowledged, so they wait for the next AppendEntries.
+        if self.log.last().term == self.hard_state.term {
+            self.commit_to(committed);
+        } else if committed > self.committed {
+            self.acknowledged = self.acknowledged.max(committed);
+        }
+
         if round != NO_ROUND {
             self.send(from, Message::HeartbeatReply { session, round });
         }

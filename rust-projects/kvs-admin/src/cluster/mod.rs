@@ -254,7 +254,7 @@ pub(crate) fn run(verb: &Verb, json: bool) -> Result<(), Failure> {
             runtime.block_on(execute(target, AdminCommand::Promote(*node), done, json))
         }
         Verb::Remove { node, target } => {
-            let done = format!("node {node} is not a member any more; delete its data directory");
+            let done = format!("node {node} is not a member any more; do not start it again");
             runtime.block_on(execute(target, AdminCommand::Remove(*node), done, json))
         }
         Verb::Attest { prefix, target, .. } => {
@@ -315,17 +315,16 @@ async fn status(mut asked: Operator) -> Result<report::Status, Failure> {
         }
     }
 
-    let mut members = Vec::new();
-    for member in &view.members {
-        let own = if member.node == view.node {
-            Some(view.clone())
-        } else {
-            status_of(&asked.at(member.peer_addr.clone()), member.node, &view).await
-        };
-        members.push(report::Member::new(&view, member, own.as_ref()));
+    let mut replies = vec![view.clone()];
+    for member in view
+        .members
+        .iter()
+        .filter(|member| member.node != view.node)
+    {
+        replies.extend(status_of(&asked.at(member.peer_addr.clone()), member.node, &view).await);
     }
 
-    Ok(report::Status::new(&view, asked.addr(), members))
+    Ok(report::Status::new(&view, asked.addr(), &replies))
 }
 
 /// Returns the status of the member `node` of the cluster that `view` describes. Returns `None` if

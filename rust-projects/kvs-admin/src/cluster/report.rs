@@ -72,21 +72,31 @@ pub(crate) struct Member {
     client_addr: String,
     version: String,
     applied: Option<u64>,
+    /// Index up to which the member's state is known to equal the leader's.
+    agreed: Option<u64>,
     /// Number of the leader's log entries that the member has not acknowledged; `None` without a
     /// leader.
     behind: Option<u64>,
     silent_ms: Option<u64>,
+    /// The evidence with which the member has stopped, if it cannot be trusted.
+    untrusted: Option<String>,
 }
 
 impl Member {
-    /// Combines the leader's `view` of `member` with the status `own` that the member reports.
-    pub(crate) fn new(
-        view: &pb::StatusReply,
-        member: &pb::Member,
-        own: Option<&pb::StatusReply>,
-    ) -> Self {
-        // Only the leader knows the progress of the members' logs.
+    /// Combines the leader's `view` of `member` with the `replies` of all members that answered.
+    fn new(view: &pb::StatusReply, member: &pb::Member, replies: &[pb::StatusReply]) -> Self {
+        let own = replies.iter().find(|reply| reply.node == member.node);
+        let untrusted = replies
+            .iter()
+            .flat_map(|reply| &reply.members)
+            .filter(|known| known.node == member.node && own.is_none())
+            .find_map(|known| known.untrusted.clone());
+
+        // Only the leader knows the progress of the members' logs, but it misses a rollback.
         let leads = view.node == view.leader;
+        let stored = own.map_or(member.matched, |own| own.last.min(member.matched));
+        let behind = view.last.saturating_sub(stored);
+
         Self {
             node: member.node,
             role: own.map(|own| own.role.clone()),
@@ -96,8 +106,19 @@ impl Member {
             client_addr: member.client_addr.clone(),
             version: member.version.clone(),
             applied: own.map(|own| own.applied),
-            behind: leads.then(|| view.last.saturating_sub(member.matched)),
+            agreed: own.map(|own| own.agreed).filter(|&index| index > 0),
+            behind: (leads && untrusted.is_none()).then_some(behind),
             silent_ms: leads.then_some(member.silent_ms),
+            untrusted,
+        }
+    }
+
+    /// Returns the member's role, or the reason why it has none.
+    fn state(&self) -> &str {
+        match (&self.role, &self.untrusted) {
+            (Some(role), _) => role,
+            (None, Some(_)) => "untrusted",
+            (None, None) => "unreachable",
         }
     }
 }
@@ -119,7 +140,10 @@ pub(crate) struct Status {
 }
 
 impl Status {
-    pub(crate) fn new(view: &pb::StatusReply, asked: &str, members: Vec<Member>) -> Self {
+    /// Combines the `view` of the node at the address `asked` with the `replies` of all members
+    /// that answered.
+    pub(crate) fn new(view: &pb::StatusReply, asked: &str, replies: &[pb::StatusReply]) -> Self {
+        let member = |member| Member::new(view, member, replies);
         Self {
             name: view.name.clone(),
             cluster: hex(&view.cluster),
@@ -130,7 +154,7 @@ impl Status {
             last_index: view.last,
             last_term: view.last_term,
             committed_index: view.committed,
-            members,
+            members: view.members.iter().map(member).collect(),
         }
     }
 }
@@ -160,6 +184,7 @@ impl fmt::Display for Status {
                 "votes",
                 "applied",
                 "behind",
+                "agreed",
                 "silent ms",
                 "peer address",
                 "client address",
@@ -175,10 +200,11 @@ impl fmt::Display for Status {
             };
             [
                 member.node.to_string(),
-                member.role.clone().unwrap_or("unreachable".to_owned()),
+                member.state().to_owned(),
                 if member.votes { "yes" } else { "no" }.to_owned(),
                 number(member.applied),
                 number(member.behind),
+                number(member.agreed),
                 number(member.silent_ms),
                 or_dash(&member.peer_addr),
                 or_dash(&member.client_addr),
@@ -186,7 +212,19 @@ impl fmt::Display for Status {
             ]
         }));
 
-        table(f, &rows)
+        table(f, &rows)?;
+        for Member {
+            node, untrusted, ..
+        } in &self.members
+        {
+            if let Some(evidence) = untrusted {
+                writeln!(
+                    f,
+                    "node {node} has stopped: {evidence}. Keep its data directory, and replace it"
+                )?;
+            }
+        }
+        Ok(())
     }
 }
 
@@ -257,11 +295,7 @@ mod tests {
             members: vec![member(1, 12), member(10, 2)],
             ..pb::StatusReply::default()
         };
-        let members = vec![
-            Member::new(&view, &view.members[0], Some(&view)),
-            Member::new(&view, &view.members[1], None),
-        ];
-        let text = Status::new(&view, "", members).to_string();
+        let text = Status::new(&view, "", std::slice::from_ref(&view)).to_string();
         let rows: Vec<_> = text.lines().skip(1).collect();
         let column = rows[0].find("behind").unwrap();
         assert_eq!(&rows[1][column..=column], "0");

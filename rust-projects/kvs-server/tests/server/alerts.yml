@@ -43,6 +43,15 @@ tests:
     promql_expr_test:
       - { eval_time: 10m, expr: *firing }
 
+  - name: Two nodes report the same untrusted peer, until it is removed after 5 minutes
+    interval: 1m
+    input_series:
+      - { series: 'kvs_raft_peer_untrusted{instance="a", peer="3"}', values: 1+0x4 stale }
+      - { series: 'kvs_raft_peer_untrusted{instance="b", peer="3"}', values: 1+0x4 stale }
+    promql_expr_test:
+      - { eval_time: 1m, expr: *firing, exp_samples: [{ labels: '{alertname="KeyproofNodeUntrusted"}', value: 1 }] }
+      - { eval_time: 7m, expr: *firing }
+
   - name: The safe point advances every ten minutes, until its collectors die after 30
     interval: 1m
     input_series:

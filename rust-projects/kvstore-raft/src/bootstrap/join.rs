@@ -15,10 +15,11 @@ use super::error::BootstrapError;
 use super::initial_members::Bootstrap;
 use crate::auth::authentication::Authenticator;
 use crate::auth::tls::Credentials;
-use crate::auth::token::{Token, TokenError, write_private};
+use crate::auth::token::{Token, TokenError};
 use crate::config::Config;
 use crate::data_dir::DataDirError;
 use crate::data_dir::identity::Identity;
+use crate::data_dir::marker::Marker;
 use crate::data_dir::open::{new_token, store_token, token_file};
 use crate::transport::addresses::{advertised_peer_addr, advertised_tikv_addr};
 use crate::transport::admin_client::{AdminError, Operator};
@@ -31,8 +32,6 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// Name of the file with the default token, in the user's home directory.
 const USER_TOKEN_FILE: &str = ".keyproof-token";
-/// Name of the file in the data directory that records [`BootstrapError::Conflict`].
-const CONFLICT_FILE: &str = "CONFLICT";
 
 /// Creates a new cluster with the other initial members, joins an existing one, or finds the
 /// cluster in the data directory. Stores the identity and returns it with the cluster's token.
@@ -48,9 +47,8 @@ pub(crate) async fn bootstrap_or_join(
     let credentials = &authenticator.credentials;
     let is_new = identity.cluster.is_none();
 
-    let conflict = config.data_dir.join(CONFLICT_FILE);
-    if RealFs.exists(&conflict).map_err(DataDirError::from)? {
-        return Err(BootstrapError::Conflict(conflict));
+    if Marker::Conflict.read(&config.data_dir)?.is_some() {
+        return Err(conflict(&config.data_dir));
     }
     if given.as_ref().is_some_and(Token::is_short) && config.join.is_none() {
         return Err(BootstrapError::ShortToken);
@@ -107,13 +105,12 @@ pub(crate) async fn bootstrap_or_join(
 /// Records in the data directory `dir` that another cluster expects this node, so that an automatic
 /// restart fails too. Returns the error that stops the node.
 pub(crate) fn record_conflict(dir: &Path) -> BootstrapError {
-    let file = dir.join(CONFLICT_FILE);
-    // Renaming the empty file LOCK needs no free space. The next start creates that file again.
-    let written = write_private(&file, "").or_else(|_| std::fs::rename(dir.join("LOCK"), &file));
-    if let Err(error) = written {
-        tracing::error!(%error, "cannot create the file CONFLICT: do not restart this node with this data directory, because it would serve an empty store");
-    }
-    BootstrapError::Conflict(file)
+    Marker::Conflict.write(dir, "");
+    conflict(dir)
+}
+
+fn conflict(dir: &Path) -> BootstrapError {
+    BootstrapError::Conflict(dir.join(Marker::Conflict.name()))
 }
 
 /// Returns true if `dir` was restored from a backup, and its node has never run.
@@ -285,7 +282,7 @@ mod tests {
         // This directory has the name of the temporary file.
         fs::create_dir(dir.path().join("CONFLICT.tmp")).unwrap();
         record_conflict(dir.path());
-        assert!(dir.path().join(CONFLICT_FILE).exists());
+        assert!(dir.path().join("CONFLICT").exists());
     }
 
     #[test]

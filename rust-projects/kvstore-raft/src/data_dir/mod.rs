@@ -3,6 +3,7 @@
 pub(crate) mod engines;
 mod error;
 pub(crate) mod identity;
+pub(crate) mod marker;
 pub(crate) mod open;
 pub(crate) mod restore;
 pub(crate) mod safe_points;

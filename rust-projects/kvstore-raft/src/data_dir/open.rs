@@ -91,7 +91,7 @@ pub(crate) fn open(
     }
 
     let recovered = recovered(identity, found);
-    let boot = next_boot(dir)?;
+    let boot = next_boot(dir, 0)?;
     let (replica, new_base) =
         Replica::open(settings, engine, recovered, boot, Now::default(), seed)?;
     if let Some(snapshot) = new_base {
@@ -163,8 +163,8 @@ fn recovered(identity: &Identity, found: raft_log::Recovered) -> Recovered {
 }
 
 /// Increments the stored number of starts of this node, durably, and returns it. The number
-/// distinguishes the requests of this run from those of earlier runs.
-fn next_boot(data_dir: &Path) -> Result<u64, DataDirError> {
+/// distinguishes the requests of this run from those of earlier runs. It exceeds `used`.
+pub(super) fn next_boot(data_dir: &Path, used: u64) -> Result<u64, DataDirError> {
     let path = data_dir.join("BOOT");
     let before = if RealFs.exists(&path)? {
         String::from_utf8_lossy(&RealFs.read(&path)?)
@@ -177,7 +177,7 @@ fn next_boot(data_dir: &Path) -> Result<u64, DataDirError> {
         0
     };
 
-    let boot: u64 = before + 1;
+    let boot = used.max(before) + 1;
     let line = format!("{boot}\n");
     match RealFs.write_durably(&path, line.as_bytes()) {
         // Overwriting the file needs no space.
@@ -198,11 +198,11 @@ mod tests {
     #[test]
     fn damaged_start_counter_file_is_refused() {
         let dir = tempfile::tempdir().unwrap();
-        assert_eq!(next_boot(dir.path()).unwrap(), 1);
-        assert_eq!(next_boot(dir.path()).unwrap(), 2);
+        assert_eq!(next_boot(dir.path(), 0).unwrap(), 1);
+        assert_eq!(next_boot(dir.path(), 0).unwrap(), 2);
         for damaged in ["", "99999999", "18446744073709551615"] {
             std::fs::write(dir.path().join("BOOT"), damaged).unwrap();
-            let refused = next_boot(dir.path());
+            let refused = next_boot(dir.path(), 0);
             assert!(matches!(refused, Err(DataDirError::UnknownIdentity(_))));
         }
     }

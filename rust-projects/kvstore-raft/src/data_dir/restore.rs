@@ -13,7 +13,8 @@ use storage::kvs::Loader;
 
 use super::error::DataDirError;
 use super::identity::{self, Identity, log_dir};
-use super::open::{open, open_states};
+use super::marker::Marker;
+use super::open::{next_boot, open, open_states};
 use crate::auth::token::random;
 
 /// Size of new log and state files in bytes. The node may create later files with another size.
@@ -98,7 +99,8 @@ pub struct RecoveryReport {
 }
 
 /// Makes a stopped node the only voter of a new cluster, with everything that its log contains. Use
-/// this function only if a majority of the nodes is lost permanently. The cluster gets a new id, so
+/// this function only if a majority of the nodes is lost permanently, or to read the data of a node
+/// that cannot be trusted. The cluster gets a new id, so
 /// that it refuses nodes of the old cluster that come back.
 ///
 /// # Errors
@@ -156,6 +158,10 @@ pub fn recover(dir: &Path) -> Result<RecoveryReport, DataDirError> {
     log.append(&[write])?;
     log.close()?;
     engine.sync()?;
+
+    // The new cluster has no other history that this directory could contradict.
+    next_boot(dir, replica.last_logged_boot()?)?;
+    Marker::Untrusted.remove(dir)?;
 
     Ok(RecoveryReport {
         node,

@@ -45,6 +45,8 @@ pub(crate) struct ClusterState {
     /// True if a node of another cluster has proved the token and sent a message to this node's
     /// id, while this cluster had no other member.
     pub(crate) is_expected_elsewhere: bool,
+    /// The nodes that have reported that they cannot be trusted, each with its evidence.
+    pub(crate) untrusted: BTreeMap<NodeId, String>,
 }
 
 impl ClusterState {
@@ -184,8 +186,18 @@ impl Shared {
         });
     }
 
+    /// Records the evidence with which `node` has stopped, or with `None` that it runs again.
+    pub(crate) fn set_untrusted(&self, node: NodeId, evidence: Option<String>) {
+        self.0.send_modify(|view| {
+            view.untrusted.remove(&node);
+            view.untrusted.extend(evidence.map(|text| (node, text)));
+        });
+    }
+
     pub(crate) fn learn(&self, registry: &Arc<Registry>) {
-        self.0
-            .send_modify(|view| view.registry = Arc::clone(registry));
+        self.0.send_modify(|view| {
+            view.registry = Arc::clone(registry);
+            view.untrusted.retain(|&node, _| !registry.is_removed(node));
+        });
     }
 }

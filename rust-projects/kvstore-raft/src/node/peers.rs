@@ -32,6 +32,7 @@ use crate::auth::authentication::ProofError;
 use crate::auth::handshake::{LogRateLimiter, tls_error};
 use crate::auth::tls::AddressError;
 use crate::bootstrap::initial_members as founding;
+use crate::config::Config;
 use crate::data_dir::engines::StateDirs;
 use crate::node::cluster_state::Shared;
 use crate::node::request_queue::{NodeHandle, NodeRequest};
@@ -51,6 +52,8 @@ const STREAM_QUEUE: usize = 64;
 const MAX_MESSAGE_BYTES: usize = redis_replica::MAX_EFFECT_BYTES + (128 << 20);
 /// Pause between two attempts to reach a peer.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(100);
+/// Maximum time by which [`report_untrusted`] delays the exit.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 /// gRPC metadata key in the refusal of a message. It means that the sender of the message was
 /// removed from the cluster.
 const REMOVED: &str = "removed";
@@ -294,6 +297,38 @@ pub(super) fn client(channel: Channel) -> PeerClient<Channel> {
     PeerClient::new(channel)
         .max_encoding_message_size(MAX_MESSAGE_BYTES)
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
+}
+
+/// Returns a client for each other member whose address is known and usable. It does not need a
+/// running replica.
+pub(super) fn clients(shared: &Shared, config: &Config) -> BTreeMap<NodeId, PeerClient<Channel>> {
+    let view = shared.read();
+    let mut addresses = view.identity.addresses.clone();
+    addresses.extend(view.addresses(&view.registry));
+    addresses.extend(config.peers());
+    addresses.retain(|&node, _| node != config.id && !view.registry.is_removed(node));
+
+    let connect = |(node, address): (NodeId, String)| {
+        Some((node, client(view.authenticator.channel(&address).ok()?)))
+    };
+    addresses.into_iter().filter_map(connect).collect()
+}
+
+/// Tells the other members that this node stops because of `evidence`, so that their status and
+/// their metrics can show it.
+pub(crate) async fn report_untrusted(shared: &Shared, config: &Config, evidence: &str) {
+    let report = pb::Untrusted {
+        cluster: shared.read().cluster.clone(),
+        from: config.id,
+        evidence: evidence.to_owned(),
+    };
+
+    let reports = clients(shared, config).into_values().map(|mut peer| {
+        let report = report.clone();
+        async move { peer.report_untrusted(report).await }
+    });
+    // A member that misses the report shows this node as unreachable.
+    let _ = tokio::time::timeout(REPORT_TIMEOUT, JoinSet::from_iter(reports).join_all()).await;
 }
 
 /// Sends the messages of a queue until it is closed. Opens a new stream when one breaks.
@@ -574,6 +609,27 @@ impl Peer for Service {
         Ok(Response::new(pb::KillScriptReply { has_killed }))
     }
 
+    async fn report_untrusted(
+        &self,
+        request: Request<pb::Untrusted>,
+    ) -> Result<Response<pb::End>, Status> {
+        let request = request.get_ref();
+        let peer = request.from;
+        self.check_member(&request.cluster, peer)?;
+
+        // The text reaches logs and terminals.
+        let evidence = request.evidence.replace(char::is_control, " ");
+        if self.log_limiter.allows(&format!("{peer} untrusted")) {
+            tracing::error!(
+                peer,
+                evidence,
+                "a peer has stopped, because it cannot be trusted: keep its data directory, and replace it"
+            );
+        }
+        self.shared.set_untrusted(peer, Some(evidence));
+        Ok(Response::new(pb::End {}))
+    }
+
     async fn messages(
         &self,
         request: Request<Streaming<pb::Message>>,
@@ -596,6 +652,7 @@ impl Peer for Service {
             let is_first = sender.node.replace(from).is_none();
             if is_first && let Some(address) = &sender.address {
                 self.shared.learn_address(from, address);
+                self.shared.set_untrusted(from, None);
                 self.inbox.send(NodeRequest::Connected);
             }
             if let Some(settings) = settings.take() {

@@ -142,6 +142,10 @@ pub(crate) struct Report {
     /// The members that Redis clients should avoid: learners, and voters that do not answer this
     /// node.
     pub(crate) silent_members: Vec<NodeId>,
+    /// The members that have stopped because they cannot be trusted, each with its evidence.
+    pub(crate) untrusted: BTreeMap<NodeId, String>,
+    /// See [`replica::StateMachine::agreed`].
+    pub(crate) agreed: Index,
     /// Timestamp below which garbage collection may remove old versions; `None` if it cannot be
     /// read.
     pub(crate) safe_point: Option<Timestamp>,

@@ -24,7 +24,7 @@ use tokio::task::JoinSet;
 use tonic::transport::Channel;
 
 use super::cluster_state::{Leadership, Shared};
-use super::peers::{Peers, client};
+use super::peers::{self, Peers};
 use super::request_queue::{NodeHandle, NodeRequest, RequestReceiver};
 use super::snapshots;
 use super::thread::{Node, NodeError};
@@ -246,18 +246,8 @@ impl Supervisor {
         Ok(true)
     }
 
-    /// Returns a client for each other member whose address is known and usable.
     fn peers(&self) -> BTreeMap<NodeId, PeerClient<Channel>> {
-        let view = self.shared.read();
-        let mut addresses = view.identity.addresses.clone();
-        addresses.extend(view.addresses(&view.registry));
-        addresses.extend(self.config.peers());
-        addresses.retain(|&node, _| node != self.config.id && !view.registry.is_removed(node));
-
-        let connect = |(node, address): (NodeId, String)| {
-            Some((node, client(view.authenticator.channel(&address).ok()?)))
-        };
-        addresses.into_iter().filter_map(connect).collect()
+        peers::clients(&self.shared, &self.config)
     }
 }
 

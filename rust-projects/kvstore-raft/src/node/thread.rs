@@ -805,6 +805,8 @@ impl Node {
         let safe_points = safe_points::read(self.replica.machine().engine().latest());
         Report {
             silent_members: self.replica.silent_members().collect(),
+            untrusted: self.shared.read().untrusted.clone(),
+            agreed: self.replica.machine().agreed(),
             status: self.status(),
             first: core.compacted().index + 1,
             log: self.log.stats(),

@@ -1,6 +1,7 @@
 //! The errors of `kvs-node run`, and their exit codes.
 
 use std::net::SocketAddr;
+use std::path::PathBuf;
 
 use raft::NodeId;
 use resp_server::StartError;
@@ -53,6 +54,18 @@ pub enum RunError {
         "node {0} was removed from its cluster and cannot return: delete its data directory, and start a new node with --join and an --id that was never used"
     )]
     Removed(NodeId),
+    /// This node has found evidence of a rollback or of a divergence, now or in an earlier run.
+    #[error(
+        "node {node} cannot be trusted, and has stopped: {evidence}. Keep {}, because it may hold the only copy of acknowledged writes. To replace the node, run `kvs-admin cluster remove {node}`, start a new node with --join, an empty --data-dir and an --id that was never used, and promote it. See \"Replace an untrusted node\" in docs/operator.md", dir.display()
+    )]
+    Untrusted {
+        /// The id of this node.
+        node: NodeId,
+        /// The data directory.
+        dir: PathBuf,
+        /// What the node has seen.
+        evidence: String,
+    },
     /// A service failed.
     #[error("a service of the node failed: {0}")]
     Service(String),
@@ -81,7 +94,7 @@ impl RunError {
                 | BootstrapError::ShortToken,
             ) => MISUSE,
             Self::Node(NodeError::PeerAddress(_) | NodeError::ScriptThread(_)) => FAILURE,
-            Self::Node(_) => DATA_FAILURE,
+            Self::Node(_) | Self::Untrusted { .. } => DATA_FAILURE,
             Self::DataDir(error) | Self::Bootstrap(BootstrapError::DataDir(error))
                 if error.is_fatal() =>
             {

@@ -183,6 +183,7 @@ fn members(report: &Report, registry: &Registry) -> Vec<pb::Member> {
                 silent_ms: progress.map_or(0, |progress| {
                     u64::try_from(progress.silent.as_millis()).unwrap_or(u64::MAX)
                 }),
+                untrusted: report.untrusted.get(&node).cloned(),
             }
         })
         .collect()
@@ -218,6 +219,7 @@ impl Admin for AdminService {
             last_term: status.last.term,
             committed: status.committed,
             applied: status.applied,
+            agreed: report.agreed,
             hash: status.hash,
             requests: redis.requests + metrics.tikv_total(),
             clients: redis.clients,

@@ -13,6 +13,7 @@ mod logs;
 mod memory;
 mod operating;
 mod readme;
+mod rollback;
 mod scripts;
 mod slow_disk;
 mod snapshots;

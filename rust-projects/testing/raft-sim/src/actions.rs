@@ -172,7 +172,10 @@ impl Cluster {
 
         let stepped = running.replica.step(at, event);
         self.steps += 1;
-        let actions = stepped.map_err(must_stop(id))?;
+        let actions = match stepped {
+            Ok(actions) => actions,
+            Err(error) => return self.failed(id, error),
+        };
         let after = NodeSummary::new(&running.replica);
         running.summary = after;
 
@@ -197,7 +200,9 @@ impl Cluster {
             actions: &actions,
         };
         count(&seen, ends_job, &mut self.counters);
-        self.invariants.check(&seen, &mut self.counters)?;
+        if !self.has_rolled_back {
+            self.invariants.check(&seen, &mut self.counters)?;
+        }
 
         let first_kept = running.replica.first_kept();
         let work = running.replica.take_work().map_err(must_stop(id))?;

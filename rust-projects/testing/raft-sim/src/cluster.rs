@@ -132,6 +132,9 @@ pub struct Cluster {
     pub(crate) now: Time,
     pub(crate) random: Random,
     pub(crate) invariants: Invariants,
+    /// True after [`Cluster::roll_back`]. From then on, `invariants` need not hold, and servers
+    /// may stop on evidence.
+    pub(crate) has_rolled_back: bool,
     pub(crate) notifications: Vec<Notification>,
     /// The behaviour of the network, which the caller can change at any time.
     pub network: Network,
@@ -173,6 +176,7 @@ impl Cluster {
             now: Time::ZERO,
             random: Random::new(setup.seed),
             invariants: Invariants::default(),
+            has_rolled_back: false,
             notifications: Vec::new(),
             network: Network::default(),
             counters: Counters::default(),

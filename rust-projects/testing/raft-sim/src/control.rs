@@ -1,18 +1,30 @@
 //! Control of the servers and links of a [`Cluster`]: starts, stops and faults.
 
-use raft::{NodeId, Time};
+use raft::{NodeId, Rollback, Time};
 use redis_replica::RedisReplica;
-use replica::Replica;
+use replica::{Evidence, Replica, StateMachineError};
+use simulation::{Network, TRUE_RATE};
 
 use crate::cluster::{Cluster, Notification, Stepped, position};
 use crate::counters::Sometimes;
-use crate::disk::DiskFailed;
+use crate::disk::{DiskFailed, LogDisk};
+use crate::engine::CurrentEngine;
 use crate::invariants::{NodeSummary, Violation, must_stop};
 use crate::node::{CrashPoint, DiskSpeed, Running, Stop};
 
+/// A copy of everything that a server has stored, for [`Cluster::roll_back`].
+#[derive(Debug)]
+pub struct DiskCopy {
+    id: NodeId,
+    log: Box<dyn LogDisk>,
+    states: CurrentEngine,
+    boot: u64,
+}
+
 /// Control of the servers and links.
 impl Cluster {
-    /// Starts or restarts a server. Does nothing if the server is running.
+    /// Starts or restarts a server. Does nothing if the server is running, or has stopped on
+    /// evidence.
     ///
     /// # Errors
     /// Returns a [`Violation`] if the server cannot start, or if the data on its disk violates an
@@ -21,11 +33,12 @@ impl Cluster {
         let now = self.now;
         let seed = self.random.number();
         let node = &mut self.nodes[position(id)];
-        if node.running.is_some() {
+        if node.running.is_some() || node.evidence.is_some() {
             return Ok(());
         }
 
         node.boot += 1;
+        node.stored_boot += 1;
         let settings = node.settings.clone();
         let engine = node.states.engine();
         let recovered = match node.disk.open() {
@@ -36,7 +49,8 @@ impl Cluster {
             }
         };
 
-        let opened = Replica::open(settings, engine, recovered, node.boot, node.now(now), seed);
+        let boot = node.stored_boot;
+        let opened = Replica::open(settings, engine, recovered, boot, node.now(now), seed);
         let (replica, log_base) = opened.map_err(|error| Violation {
             invariant: "restart",
             description: format!("server {id} does not start: {error}"),
@@ -50,7 +64,9 @@ impl Cluster {
             }
         }
 
-        self.invariants.check_started(id, &replica)?;
+        if !self.has_rolled_back {
+            self.invariants.check_started(id, &replica)?;
+        }
         let summary = NodeSummary::new(&replica);
         let budget = executor::Budget {
             clock: || Time::ZERO,
@@ -91,6 +107,70 @@ impl Cluster {
                 .add_many(Sometimes::RestartedLeader, u64::from(was_leader));
             self.go_down(id, how);
         }
+    }
+
+    /// Ends all faults, and starts all servers that are not running.
+    pub(crate) fn end_faults(&mut self) -> Stepped {
+        self.network = Network::default();
+        for id in self.ids() {
+            self.set_disk_full(id, false);
+            self.set_disk_speed(id, DiskSpeed::default());
+            self.set_clock_rate(id, TRUE_RATE);
+            self.pause(id, Time::ZERO);
+            self.cancel_crash(id);
+        }
+        self.start_all()
+    }
+
+    /// Copies everything that a server has stored at one instant, as the snapshot of a disk does.
+    pub fn copy_disks(&mut self, id: NodeId) -> DiskCopy {
+        self.note(id, || "disks copied".to_owned());
+        let node = &self.nodes[position(id)];
+        DiskCopy {
+            id,
+            log: node.disk.copy(),
+            states: node.states.copy(&mut self.random),
+            boot: node.stored_boot,
+        }
+    }
+
+    /// Kills a server, and replaces its disks by an older copy. Does nothing if the server has
+    /// stopped on evidence.
+    pub fn roll_back(&mut self, copy: DiskCopy) {
+        let id = copy.id;
+        let node = self.node_mut(id);
+        if node.evidence.is_some() {
+            return;
+        }
+
+        node.disk = copy.log;
+        node.states = copy.states;
+        node.stored_boot = copy.boot;
+        self.go_down(id, Stop::Kill);
+
+        self.has_rolled_back = true;
+        self.counters.add(Sometimes::RolledBack);
+        self.note(id, || "rolled back".to_owned());
+    }
+
+    /// Stops a server that has failed with `error`. Only a rollback can justify that.
+    pub(crate) fn failed(&mut self, id: NodeId, error: StateMachineError) -> Stepped {
+        let evidence = match error {
+            StateMachineError::Untrusted(evidence) if self.has_rolled_back => evidence,
+            error => return Err(must_stop(id)(error)),
+        };
+
+        self.counters.add(match evidence {
+            Evidence::Log(Rollback::LostEntry { .. }) => Sometimes::FoundLostEntry,
+            Evidence::Log(Rollback::Contradiction { .. }) => Sometimes::FoundContradiction,
+            Evidence::ForgottenStart { .. } => Sometimes::FoundForgottenStart,
+            Evidence::IncompleteSnapshot { .. } => Sometimes::FoundIncompleteSnapshot,
+            Evidence::Diverged { .. } => Sometimes::FoundDivergence,
+        });
+        self.note(id, || format!("stops: {evidence}"));
+        self.node_mut(id).evidence = Some(evidence);
+        self.go_down(id, Stop::Kill);
+        Ok(())
     }
 
     /// Stops a server because its disk failed.

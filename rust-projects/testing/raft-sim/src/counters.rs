@@ -86,6 +86,22 @@ sometimes! {
     DiskSlow "disk slow",
     DiskFull "disk full",
     CompletionLate "completion of writes reported late",
+    RolledBack "server restarted from an older copy of its disks",
+    FoundLostEntry "server stopped: it lacks an entry that it has acknowledged",
+    FoundContradiction "server stopped: the leader contradicts its committed entries",
+    FoundForgottenStart "server stopped: the log has a request from a start that it has forgotten",
+    FoundIncompleteSnapshot "server stopped: the leader's snapshot lacks requests that it has applied",
+    FoundDivergence "server stopped: its hash differs from the leader's",
+    EndedWithoutQuorum "run ended without a quorum",
+    EndedWithNoticedLoss "run lost an acknowledged write, and a server stopped",
+    EndedWithSilentLoss "run lost an acknowledged write, and no server noticed",
+}
+
+impl Sometimes {
+    /// Returns whether this event can happen only after a rollback.
+    fn needs_rollback(self) -> bool {
+        self >= Self::RolledBack
+    }
 }
 
 /// Number of times that each event of [`Sometimes`] has happened.
@@ -122,18 +138,22 @@ impl Counters {
         }
     }
 
-    /// Returns the events that have never happened.
+    /// Returns the events that have never happened, of those that need no rollback.
     #[must_use]
     pub fn missing(&self) -> Vec<Sometimes> {
         let all = Sometimes::ALL.iter().copied();
-        all.filter(|&event| self.count(event) == 0).collect()
+        all.filter(|&event| self.count(event) == 0 && !event.needs_rollback())
+            .collect()
     }
 }
 
 /// Prints a table with one line for each event.
 impl fmt::Display for Counters {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for &event in Sometimes::ALL {
+        // Runs with rollbacks have simpler clients, so only their own events are of interest.
+        let has_rollbacks = self.count(Sometimes::RolledBack) > 0;
+        let all = Sometimes::ALL.iter().copied();
+        for event in all.filter(|event| event.needs_rollback() == has_rollbacks) {
             writeln!(f, "{:>12}  {}", self.count(event), event.text())?;
         }
         Ok(())

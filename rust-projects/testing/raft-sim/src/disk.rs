@@ -59,6 +59,9 @@ pub trait LogDisk: std::fmt::Debug {
     /// not durable is lost. Returns the number of lost writes.
     fn crash(&mut self, power_lost: bool, random: &mut Random) -> u64;
 
+    /// Returns a copy of the disk, with the writes that are not durable yet.
+    fn copy(&self) -> Box<dyn LogDisk>;
+
     /// Replaces the log by an empty log that begins after the snapshot, and makes this durable.
     /// Keeps the term and the vote.
     ///
@@ -199,6 +202,13 @@ impl LogDisk for MemoryDisk {
         let lost = std::mem::take(&mut self.pending);
         let writes = |pending: &&UnsyncedChange| matches!(pending, UnsyncedChange::Write(_));
         lost.iter().filter(writes).count() as u64
+    }
+
+    fn copy(&self) -> Box<dyn LogDisk> {
+        Box::new(Self {
+            full: false,
+            ..self.clone()
+        })
     }
 
     fn restart(&mut self, snapshot: &SnapshotMeta) -> Result<(), DiskFailed> {

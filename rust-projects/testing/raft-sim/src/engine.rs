@@ -39,6 +39,14 @@ impl CurrentEngine {
         })
     }
 
+    /// Returns an independent copy, with the batches that were not synced.
+    pub(crate) fn copy(&self, random: &mut Random) -> Self {
+        let copy = Self(Arc::new(Mutex::new(self.engine())));
+        let copied = copy.crash(false, random);
+        copied.expect("an engine in memory accepts the same batches again");
+        copy
+    }
+
     /// Handles the stop of the server. After a power failure, some of the batches that were not
     /// synced are lost. Returns the number of lost batches.
     ///

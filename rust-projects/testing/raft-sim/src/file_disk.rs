@@ -143,6 +143,13 @@ impl LogDisk for FileDisk {
         }
     }
 
+    fn copy(&self) -> Box<dyn LogDisk> {
+        Box::new(Self {
+            files: self.files.fork(),
+            ..Self::new(self.founders.clone(), self.entropy)
+        })
+    }
+
     fn restart(&mut self, snapshot: &SnapshotMeta) -> Result<(), DiskFailed> {
         let write = Write {
             snapshot: Some(snapshot.clone()),

@@ -61,11 +61,13 @@ pub mod model;
 mod node;
 mod observe;
 mod proposers;
+mod rollback;
 mod run;
 mod shrink;
 mod transport;
 
 pub use cluster::{Cluster, Notification, Setup, Stepped};
+pub use control::DiskCopy;
 pub use counters::{Counters, Sometimes};
 pub use disk::{DiskFailed, LogDisk, MemoryDisk};
 pub use faults::{Fault, UnknownFault};

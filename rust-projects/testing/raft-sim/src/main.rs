@@ -24,7 +24,8 @@ const EXAMPLES: &str = "\
 Examples:
   cargo run --release --bin raft-sim -- --seeds 1000
   cargo run --release --bin raft-sim -- --start 366 --seeds 1     repeats one seed, event by event
-  cargo run --release --bin raft-sim -- --without crash,members";
+  cargo run --release --bin raft-sim -- --without crash,members
+  cargo run --release --bin raft-sim -- --rollbacks";
 
 /// Deterministic simulation of Raft clusters: injects faults, and checks invariants and
 /// linearizability.
@@ -43,6 +44,9 @@ struct Arguments {
     /// Fault types to disable, separated by commas
     #[arg(long, value_delimiter = ',')]
     without: Vec<Fault>,
+    /// Also restart servers from older copies of their disks, and count the lost writes
+    #[arg(long)]
+    rollbacks: bool,
     /// Directory for the trace of a violation
     #[arg(long, default_value = "target/sim")]
     traces: PathBuf,
@@ -104,7 +108,7 @@ fn run(arguments: &Arguments) -> Vec<String> {
     for (options, violation) in total.failed.iter().skip(EXPLAINED_FAILURES) {
         findings.push(format!("{violation}\n  {options}"));
     }
-    if arguments.seeds >= MANY_SEEDS {
+    if arguments.seeds >= MANY_SEEDS && !arguments.rollbacks {
         let missing = total.counters.missing().into_iter();
         findings.extend(missing.map(|event| format!("never happened: {}", event.text())));
     }
@@ -127,6 +131,7 @@ fn run_all(arguments: &Arguments, cores: usize) -> Total {
 
                     let options = Options {
                         without: without.clone(),
+                        rollbacks: arguments.rollbacks,
                         ..Options::new(arguments.start + seed, arguments.events)
                     };
                     let outcome = raft_sim::run(&options);

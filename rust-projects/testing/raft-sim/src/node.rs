@@ -2,7 +2,7 @@
 
 use raft::{Configuration, Index, Time, WriteNumber};
 use redis_replica::RedisReplica;
-use replica::{Event, Now, Settings};
+use replica::{Event, Evidence, Now, Settings};
 use simulation::Clock;
 
 use crate::disk::LogDisk;
@@ -77,6 +77,10 @@ pub(crate) struct Node {
     pub(crate) disk_speed: DiskSpeed,
     /// Number of the server's latest start, counted from 1.
     pub(crate) boot: u64,
+    /// The number of starts that the server has stored. Unlike `boot`, it goes back in a rollback.
+    pub(crate) stored_boot: u64,
+    /// The evidence on which the server has stopped. It then never starts again.
+    pub(crate) evidence: Option<Evidence>,
     /// Time of the next planned tick; `None` if no tick is planned.
     pub(crate) tick_at: Option<Time>,
     /// Time of the last tick that was due.
@@ -105,6 +109,8 @@ impl Node {
             clock: Clock::new(),
             disk_speed: DiskSpeed::default(),
             boot: 0,
+            stored_boot: 0,
+            evidence: None,
             tick_at: None,
             last_due_tick: Time::ZERO,
             due_ticks: 0,

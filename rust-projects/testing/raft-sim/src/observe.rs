@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use raft::NodeId;
-use replica::Replica;
+use replica::{Evidence, Replica};
 use storage::Durability;
 
 use crate::cluster::Cluster;
@@ -19,6 +19,12 @@ impl Cluster {
     pub fn replica(&self, id: NodeId) -> Option<&Replica> {
         let running = self.node(id).running.as_ref()?;
         Some(&running.replica)
+    }
+
+    /// Returns the evidence on which a server has stopped, if it has.
+    #[must_use]
+    pub fn evidence(&self, id: NodeId) -> Option<Evidence> {
+        self.node(id).evidence
     }
 
     /// Returns the leader, or `None` if there is none. If several servers believe that they are the

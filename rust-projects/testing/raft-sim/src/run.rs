@@ -10,7 +10,7 @@ use executor::Request;
 use raft::NodeId;
 use redis_replica::Answer;
 use replica::Settings;
-use simulation::{Line, Network, Random, TRUE_RATE};
+use simulation::{Line, Random};
 
 use crate::clients::{Clients, read_request};
 use crate::cluster::{Cluster, Notification, Setup, Stepped, request};
@@ -20,14 +20,14 @@ use crate::expiring::ExpiryClient;
 use crate::faults::{Fault, Faults};
 use crate::file_disk::FileDisk;
 use crate::invariants::{Violation, broken};
-use crate::node::DiskSpeed;
 use crate::proposers::TransactionClients;
+use crate::rollback::RollbackRun;
 
 /// Maximum time after the last fault until the cluster works again.
-const RECOVERY_TIMEOUT: Duration = Duration::from_secs(20);
+pub(crate) const RECOVERY_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Virtual time after which the faults stop, even if there were only few events.
-const MAX_FAULT_TIME: Duration = Duration::from_secs(3600);
+pub(crate) const MAX_FAULT_TIME: Duration = Duration::from_secs(3600);
 
 /// The options of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,6 +39,9 @@ pub struct Options {
     pub events: u64,
     /// Kinds of faults that do not occur in the run.
     pub without: BTreeSet<Fault>,
+    /// True if servers also restart from older copies of their disks. Such a run checks fewer
+    /// properties, because Raft's guarantees do not cover this fault.
+    pub rollbacks: bool,
     /// True if the descriptions of all events are recorded, not only their hash.
     pub record: bool,
 }
@@ -51,6 +54,7 @@ impl Options {
             seed,
             events,
             without: BTreeSet::new(),
+            rollbacks: false,
             record: false,
         }
     }
@@ -64,6 +68,9 @@ impl fmt::Display for Options {
             f,
             "cargo run --release --bin raft-sim -- --start {seed} --seeds 1 --events {events}"
         )?;
+        if self.rollbacks {
+            write!(f, " --rollbacks")?;
+        }
         for (position, fault) in self.without.iter().enumerate() {
             let before = if position == 0 { " --without " } else { "," };
             write!(f, "{before}{fault}")?;
@@ -96,25 +103,50 @@ pub struct RunReport {
 /// Runs the simulation with these options. A panic in the tested code counts as a violation.
 #[must_use]
 pub fn run(options: &Options) -> RunReport {
-    let mut run = Run::new(options);
-    let ended = catch_unwind(AssertUnwindSafe(|| run.play_to_the_end()));
-    let violation = match ended {
+    let mut random = Random::new(options.seed);
+    let mut cluster = random_cluster(&mut random, options);
+    if options.rollbacks {
+        let mut run = RollbackRun::new(random, options);
+        let violation = violation_in(|| run.play_to_the_end(&mut cluster));
+        return RunReport {
+            served: run.acknowledged.len() as u64,
+            ..RunReport::new(cluster, violation)
+        };
+    }
+
+    let mut run = Run::new(cluster, random, options);
+    let violation = violation_in(|| run.play_to_the_end());
+    RunReport {
+        served: run.clients.served,
+        linearizable: run.clients.linearizable,
+        inconclusive: run.clients.inconclusive,
+        ..RunReport::new(run.cluster, violation)
+    }
+}
+
+impl RunReport {
+    /// Returns the report of a run without the figures of its clients.
+    fn new(cluster: Cluster, violation: Option<Violation>) -> Self {
+        Self {
+            events: cluster.steps(),
+            hash: cluster.trace.hash(),
+            counters: cluster.counters,
+            served: 0,
+            linearizable: 0,
+            inconclusive: 0,
+            violation,
+            lines: cluster.trace.into_lines(),
+        }
+    }
+}
+
+fn violation_in(play: impl FnOnce() -> Stepped) -> Option<Violation> {
+    match catch_unwind(AssertUnwindSafe(play)) {
         Ok(ended) => ended.err(),
         Err(panic) => Some(Violation {
             invariant: "no panic",
             description: message(&*panic),
         }),
-    };
-
-    RunReport {
-        events: run.cluster.steps(),
-        hash: run.cluster.trace.hash(),
-        counters: run.cluster.counters,
-        served: run.clients.served,
-        linearizable: run.clients.linearizable,
-        inconclusive: run.clients.inconclusive,
-        violation,
-        lines: run.cluster.trace.into_lines(),
     }
 }
 
@@ -134,29 +166,7 @@ struct Run {
 }
 
 impl Run {
-    fn new(options: &Options) -> Self {
-        let mut random = Random::new(options.seed);
-        let servers = random.pick(&[1, 3, 3, 3, 4, 5, 5, 5, 6, 7]).unwrap_or(3);
-        let founders = random.between(1, servers);
-        let setup = Setup {
-            servers,
-            founders: (1..=founders.max(servers.min(3))).collect(),
-            settings: settings(&mut random),
-            seed: random.number(),
-            record: options.record,
-        };
-
-        // Half of the runs use the log of a real node, which is slower than the disk in memory.
-        let on_files = random.chance(500);
-        let mut entropy = random.fork();
-        let cluster = Cluster::with_disks(&setup, |_, founders| {
-            if on_files {
-                Box::new(FileDisk::new(founders, entropy.number()))
-            } else {
-                Box::new(MemoryDisk::new(founders))
-            }
-        });
-
+    fn new(cluster: Cluster, mut random: Random, options: &Options) -> Self {
         Self {
             cluster,
             clients: Clients::new(random.fork()),
@@ -174,7 +184,9 @@ impl Run {
             self.advance()?;
         }
 
-        self.end_faults()?;
+        self.clients.retire();
+        self.proposers.retire();
+        self.cluster.end_faults()?;
         self.settle()?;
 
         self.clients.check_histories()?;
@@ -233,22 +245,6 @@ impl Run {
             }
         }
         Ok(())
-    }
-
-    /// Ends all faults, and starts all servers that are not running.
-    fn end_faults(&mut self) -> Stepped {
-        self.cluster.network = Network::default();
-        for id in self.cluster.ids() {
-            self.cluster.set_disk_full(id, false);
-            self.cluster.set_disk_speed(id, DiskSpeed::default());
-            self.cluster.set_clock_rate(id, TRUE_RATE);
-            self.cluster.pause(id, Duration::ZERO);
-            self.cluster.cancel_crash(id);
-        }
-
-        self.clients.retire();
-        self.proposers.retire();
-        self.cluster.start_all()
     }
 
     /// Waits until all requests are answered and no membership change is in progress.
@@ -394,6 +390,36 @@ impl Run {
     }
 }
 
+/// Returns a cluster of a random size, whose servers are not started.
+fn random_cluster(random: &mut Random, options: &Options) -> Cluster {
+    let mut servers = random.pick(&[1, 3, 3, 3, 4, 5, 5, 5, 6, 7]).unwrap_or(3);
+    let mut founders = random.between(1, servers).max(servers.min(3));
+    // Nothing can reveal the rollback of a single server, and no other server would be added.
+    if options.rollbacks {
+        founders = founders.max(3);
+        servers = founders;
+    }
+
+    let setup = Setup {
+        servers,
+        founders: (1..=founders).collect(),
+        settings: settings(random),
+        seed: random.number(),
+        record: options.record,
+    };
+
+    // Half of the runs use the log of a real node, which is slower than the disk in memory.
+    let on_files = random.chance(500);
+    let mut entropy = random.fork();
+    Cluster::with_disks(&setup, |_, founders| {
+        if on_files {
+            Box::new(FileDisk::new(founders, entropy.number()))
+        } else {
+            Box::new(MemoryDisk::new(founders))
+        }
+    })
+}
+
 /// Returns settings with low thresholds, so that a short run often compacts the log and sends
 /// snapshots.
 fn settings(random: &mut Random) -> Settings {
@@ -406,7 +432,7 @@ fn settings(random: &mut Random) -> Settings {
     let keep = if random.chance(500) { 0 } else { 1500 };
     settings.keep_bytes = usize::try_from(random.below(keep)).unwrap_or(0);
     settings.pin_bytes = 2 * settings.compact_bytes;
-    settings.check_entries = random.between(3, 40);
+    settings.check_interval = random.micros(20_000, 1_000_000);
 
     let flow = &mut settings.raft.flow;
     flow.max_message_bytes = usize::try_from(random.between(1, 2000)).unwrap_or(1);

@@ -194,6 +194,8 @@ mod tests {
     fn report(leader: Option<u64>, silent_ms: u64) -> Report {
         Report {
             silent_members: Vec::new(),
+            untrusted: [].into(),
+            agreed: 7,
             status: Status {
                 clock_skew_ms: Some(0),
                 id: 1,

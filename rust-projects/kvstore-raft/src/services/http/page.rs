@@ -71,7 +71,7 @@ fn raft(page: &mut Page, report: &Report) {
     }
 }
 
-/// Adds the metrics of each peer. Only the leader has values for them.
+/// Adds the metrics of each peer.
 fn peers(page: &mut Page, report: &Report) {
     let own = report.status.id;
     let peers = || report.progress.iter().filter(|(node, _)| **node != own);
@@ -93,6 +93,14 @@ fn peers(page: &mut Page, report: &Report) {
             &[("peer", &node.to_string())],
             progress.silent.as_secs_f64(),
         );
+    }
+
+    let untrusted = page.gauge(
+        "kvs_raft_peer_untrusted",
+        "1 if the peer has stopped on evidence of a rollback or a divergence; absent otherwise.",
+    );
+    for node in report.untrusted.keys() {
+        untrusted.series(&[("peer", &node.to_string())], 1.0);
     }
 }
 

@@ -21,8 +21,11 @@
 //!
 //! An acknowledged request is replicated on a majority and is applied exactly once. A read sees
 //! every request acknowledged before it began. Two replicas that applied the same entries hold the
-//! same bytes, and regularly compare hashes to detect divergence. If this server cannot know
-//! whether a request was applied, it tells the client so.
+//! same bytes, and compare hashes within seconds of each write to detect divergence. If this server
+//! cannot know whether a request was applied, it tells the client so.
+//!
+//! After a start from an older copy of its data, a server still gives no client the reply to
+//! another request. A server that finds [`Evidence`] of such a rollback stops.
 //!
 //! # Limits
 //!
@@ -47,7 +50,7 @@
 //! | layer | content |
 //! |---|---|
 //! | `replica` | passes events to the tasks |
-//! | `protocol` | the tasks: requests, proposals, reads, clocks, disk space, membership |
+//! | `protocol` | the tasks: requests, proposals, reads, clocks, disk space, membership, maintenance |
 //! | `server` | the consensus core and the state machine together |
 //! | `event`, `message`, `settings` | input and output |
 //! | `execution` | the leader's pending state, jobs and the disk alarm |
@@ -84,7 +87,7 @@ pub use protocol::admin::MAX_PROMOTION_LAG;
 pub use replica::{OpenError, Recovered, Replica};
 pub use settings::Settings;
 pub use state::apply_state::StateEngine;
-pub use state::error::{MembershipError, StateMachineError};
+pub use state::error::{Evidence, MembershipError, StateMachineError};
 pub use state::machine::{StateMachine, ValueReader};
 pub use state::registry::Registry;
 pub use state::sessions::WINDOW;

@@ -48,8 +48,7 @@ pub enum PeerMessage {
         /// The forwarded request's [`RequestId::boot`]: the number of times that the server had
         /// started when it forwarded the request.
         boot: u64,
-        /// The forwarded request's [`RequestId::sequence`]: the number of the request since the
-        /// server's start.
+        /// The forwarded request's [`RequestId::sequence`].
         sequence: u64,
         /// Number of the attempt to forward the request. It has the same value as `attempt` in the
         /// `Forward` message.
@@ -157,7 +156,7 @@ pub enum ClockMessage {
 /// server can recognise replies that are too old.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClockRequest {
-    /// Number of times that the requesting server has started.
+    /// A number that identifies the current start of the requesting server.
     pub boot: u64,
     /// The requesting server's monotonic time when it sent the request.
     pub sent: Time,

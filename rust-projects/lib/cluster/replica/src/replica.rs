@@ -27,7 +27,7 @@ use crate::protocol::stopping::Stopping;
 use crate::server::Server;
 use crate::settings::Settings;
 use crate::state::apply_state::StateEngine;
-use crate::state::error::StateMachineError;
+use crate::state::error::{Evidence, StateMachineError};
 use crate::state::machine::{EntryOutcome, StateMachine};
 use crate::state::registry::Registry;
 use crate::state::snapshot::Snapshot;
@@ -90,8 +90,8 @@ pub struct Replica {
 
 impl Replica {
     /// Starts a replica. `boot` is the number of this start. It must be greater than at all earlier
-    /// starts of this server, and less than 2^24. `seed` determines the random election
-    /// timeouts.
+    /// starts of this server, and less than 2^24. `seed` must be a new random number for each
+    /// start. It determines the election timeouts and the numbers of requests.
     ///
     /// If the server crashed while it installed a snapshot, the log may not match the state
     /// machine. Then the snapshot's metadata is returned too. Before any other work, the caller
@@ -133,10 +133,12 @@ impl Replica {
         let reported_registry = Arc::clone(machine.registry());
         let started_in = start.hard_state.term;
         let core = Core::new(settings.raft.clone(), start, now.time, seed);
+        // Leave room to count upwards.
+        let nonce = seed >> 2;
         let replica = Self {
-            requests: Requests::default(),
+            requests: Requests::new(nonce),
             proposals: Proposals::new(started_in),
-            reads: Reads::new(boot),
+            reads: Reads::new(nonce),
             changes: ProposedChanges::default(),
             clocks: Clocks::default(),
             disks: Disks::default(),
@@ -144,7 +146,7 @@ impl Replica {
             admin: Admin::default(),
             announcement: Announcement::new(now.time),
             stopping: Stopping::default(),
-            server: Server::new(settings, boot, now, core, machine),
+            server: Server::new(settings, boot, nonce, now, core, machine),
             reported_registry,
             known_leader: None,
         };
@@ -163,6 +165,7 @@ impl Replica {
         let time = self.server.now.time.max(now.time);
         self.server.now = Now { time, ..now };
 
+        self.requests.check_session(&self.server)?;
         self.handle(event)?;
         if self.server.core.deadline().is_some_and(|at| at <= time) {
             self.server.drive(Input::Tick)?;
@@ -205,7 +208,7 @@ impl Replica {
                 server.receive_snapshot(envelope, staged)?;
                 if server.machine.applied() != before {
                     self.maintenance.installed(server.machine.applied().index);
-                    self.requests.installed(server);
+                    self.requests.installed(server)?;
                 }
             }
             Event::Write(requests) if is_stopping => {
@@ -334,6 +337,7 @@ impl Replica {
             self.requests.deadline(),
             self.proposals.deadline(server),
             self.reads.deadline(),
+            self.maintenance.check_deadline(server),
             self.admin.deadline(),
             self.announcement.announce_deadline(server),
             self.stopping.deadline(),
@@ -370,6 +374,11 @@ impl Replica {
             return Ok(());
         };
 
+        // The only member of a recovered cluster may still have checks of the old one in its log.
+        if let Some(index) = applied.diverged_at.filter(|_| server.has_peers()) {
+            return Err(Evidence::Diverged { index }.into());
+        }
+
         self.maintenance.applied(&server.to_apply[..applied.count]);
         server.to_apply.drain(..applied.count);
         server.actions.applied = applied.batch;
@@ -385,7 +394,7 @@ impl Replica {
                     continue;
                 }
             };
-            self.requests.applied(server, origin, answer);
+            self.requests.applied(server, origin, answer)?;
         }
         Ok(())
     }
@@ -400,6 +409,10 @@ impl Replica {
         }
 
         self.changes.abandon_if_deposed(server);
+        self.requests.observe_log(server);
+        if !self.stopping.has_begun() {
+            self.requests.record_start(server);
+        }
         self.requests.retry_requests(server);
         self.reads.retry_reads(server)?;
         self.maintenance.run_maintenance(server)?;
@@ -491,6 +504,17 @@ impl Replica {
             || self.server.core.entries().any(sets_attestation);
         let body = Body::Attest(None, 0, members);
         may_be_on.then(|| Payload::Command(Record { stamp_ms: 0, body }.encode()))
+    }
+
+    /// Returns the number of this server's latest start that has a request in the state or in the
+    /// log; 0 if there is none.
+    ///
+    /// # Errors
+    /// The log cannot be decoded.
+    pub fn last_logged_boot(&self) -> Result<u64, StateMachineError> {
+        let state = replay(&self.server.core, &self.server.machine)?.state;
+        let latest = state.sessions.latest(self.server.core.id());
+        Ok(latest.map_or(0, |(boot, _)| boot))
     }
 
     /// Returns the current time of the cluster; `None` for a short time after a start.

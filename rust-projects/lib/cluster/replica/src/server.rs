@@ -16,7 +16,7 @@ use crate::format::record::{Body, Record};
 use crate::format::stream::StreamError;
 use crate::message::PeerMessage;
 use crate::settings::Settings;
-use crate::state::error::StateMachineError;
+use crate::state::error::{Evidence, StateMachineError};
 use crate::state::machine::{Applied, StateMachine};
 use crate::state::snapshot::Snapshot;
 use crate::state::staging::ReceivedSnapshot;
@@ -36,6 +36,9 @@ pub(crate) struct Server {
     pub(crate) settings: Settings,
     /// Number of times that this server has started, including the current start.
     pub(crate) boot: u64,
+    /// A random number below 2^62, from which this start counts its requests and its reads. Unlike
+    /// `boot`, it does not repeat if the server starts from an older copy of its data.
+    pub(crate) nonce: u64,
     pub(crate) now: Now,
     pub(crate) core: Core,
     pub(crate) machine: StateMachine,
@@ -71,6 +74,7 @@ impl Server {
     pub(crate) fn new(
         settings: Settings,
         boot: u64,
+        nonce: u64,
         now: Now,
         core: Core,
         machine: StateMachine,
@@ -78,6 +82,7 @@ impl Server {
         Self {
             settings,
             boot,
+            nonce,
             now,
             core,
             machine,
@@ -100,6 +105,12 @@ impl Server {
 
     pub(crate) fn is_leader(&self) -> bool {
         self.core.role() == raft::Role::Leader
+    }
+
+    /// Returns whether the cluster has other members.
+    pub(crate) fn has_peers(&self) -> bool {
+        let mut members = self.core.configuration().membership.members();
+        members.any(|node| node != self.core.id())
     }
 
     /// Sends a message to a server, which may be this one.
@@ -301,6 +312,9 @@ impl Server {
     }
 
     fn handle_outputs(&mut self, out: Outputs) -> Result<(), StateMachineError> {
+        if let Some(rollback) = out.rollback {
+            return Err(Evidence::Log(rollback).into());
+        }
         if let Some(meta) = out.install {
             self.install(&meta)?;
         }

@@ -37,8 +37,8 @@ pub struct Settings {
     pub expiry_interval: Duration,
     /// Reads the values that this server attests. By default, a key is a key of the engine.
     pub read_value: ValueReader,
-    /// Number of log entries between two checks that the data of all replicas has the same hash.
-    pub check_entries: u64,
+    /// Minimum time between two checks that the data of all replicas has the same hash.
+    pub check_interval: Duration,
     /// The server refuses requests while more than this many committed entries wait to be applied
     /// on it.
     pub max_unapplied_entries: u64,
@@ -63,7 +63,7 @@ impl Settings {
             pin_bytes: 256 << 20,
             expiry_interval: Duration::from_millis(100),
             read_value: |reader, _, key| reader.get(key).map(Ok),
-            check_entries: 10_000,
+            check_interval: Duration::from_secs(1),
             max_unapplied_entries: 16_384,
             max_unapplied_bytes: 64 << 20,
         }

@@ -171,8 +171,8 @@ fn snapshot_older_than_the_commit_index_is_ignored() {
     let mut cluster = cluster_with_follower();
     cluster.inject_message(LEADER, FOLLOWER, TERM, snapshot(2, 3));
     cluster.take_sent_messages(FOLLOWER);
-    for index in [1, 2, 3] {
-        cluster.inject_message(LEADER, FOLLOWER, TERM, snapshot(1, index));
+    for (term, index) in [(1, 1), (1, 2), (2, 3)] {
+        cluster.inject_message(LEADER, FOLLOWER, TERM, snapshot(term, index));
         assert_eq!(acknowledged_index(&mut cluster), 3);
     }
     assert_eq!(cluster.log_terms(FOLLOWER), [1, 1, 2, 2]);

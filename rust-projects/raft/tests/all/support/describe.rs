@@ -149,6 +149,7 @@ fn write(write: &Write) -> String {
 pub(crate) fn outputs(server: NodeId, became: Option<(Role, Term)>, out: &Outputs) -> Vec<String> {
     let mut lines = Vec::new();
     lines.extend(became.map(|(now, term)| format!("{server} is {} in term {term}", role(now))));
+    lines.extend(out.rollback.map(|why| format!("{server} stops: {why}")));
     lines.extend(out.proposed.map(|proposed| match proposed {
         Ok(last) => format!("{server} accepts, last {}", id(last)),
         Err(refused) => format!("{server} refuses: {refused}"),

@@ -35,6 +35,8 @@ pub(crate) struct Server {
     /// All snapshots that were installed since the server's start.
     pub(crate) installed: Vec<SnapshotMeta>,
     pub(crate) snapshot_wanted: bool,
+    /// The copy of the disk that [`Cluster::roll_back`] restores.
+    pub(crate) copy: Option<Start>,
 }
 
 pub(crate) struct Cluster {
@@ -99,6 +101,7 @@ impl Cluster {
             let _ = disk.reconcile(state, old.core.configuration_at(applied));
         }
 
+        let copy = old.as_ref().and_then(|old| old.copy.clone());
         let mut config = Config::new(id);
         (self.tune)(&mut config);
         let server = Server {
@@ -111,6 +114,7 @@ impl Cluster {
             reads: Vec::new(),
             installed: Vec::new(),
             snapshot_wanted: false,
+            copy,
         };
         self.servers.insert(id, server);
     }
@@ -134,6 +138,12 @@ impl Cluster {
     pub(crate) fn crash(&mut self, id: NodeId) {
         let disk = self.server(id).disk.clone();
         self.start(id, disk);
+    }
+
+    /// Restarts a server from the copy of its disk, with an empty state machine.
+    pub(crate) fn roll_back(&mut self, id: NodeId) {
+        let copy = self.servers.remove(&id).and_then(|server| server.copy);
+        self.start(id, copy.expect("the disk was copied"));
     }
 
     pub(crate) fn server(&mut self, id: NodeId) -> &mut Server {

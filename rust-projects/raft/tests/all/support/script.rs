@@ -23,6 +23,7 @@
 //! | `change 1 2 3 + 4` | asks server 1 for voters 2 and 3, and learner 4 |
 //! | `snapshot 1`, `compact 1 INDEX` | takes a snapshot of the applied state, or deletes the log up to the index |
 //! | `crash 1` | restarts the server from its disk |
+//! | `copy 1`, `rollback 1` | `copy` copies the server's disk, and `rollback` restarts the server from that copy |
 //! | `show [1 2]` | draws the logs |
 
 use std::collections::BTreeSet;
@@ -108,6 +109,8 @@ fn run_on(cluster: &mut Cluster, verb: &str, id: NodeId, rest: &[&str]) -> Optio
         ("complete", []) => cluster.report_synced(id),
         ("tick", [ms]) => cluster.tick(id, parse_number(ms)?),
         ("crash", []) => cluster.crash(id),
+        ("copy", []) => cluster.server(id).copy = Some(cluster.server(id).disk.clone()),
+        ("rollback", []) => cluster.roll_back(id),
         ("snapshot", []) => drop(cluster.snapshot(id)),
         ("compact", [index]) => cluster.compact(id, parse_number(index)?),
         _ => {

@@ -36,6 +36,8 @@ pub(super) enum Rule {
     ReadSafety,
     /// The log on a disk has no gaps.
     NoGap,
+    /// No disk of the model loses durable state, so no server finds evidence of a rollback.
+    NoFalseRollback,
 }
 
 /// An event that a check must reach at least once, to show that the check covers it.

@@ -72,6 +72,9 @@ impl RaftModel {
     /// server's state before the step.
     fn handle_outputs(&self, state: &mut State, before: &Server, mut server: Server, out: Outputs) {
         let id = server.core.id();
+        if out.rollback.is_some() {
+            state.record_violation(Rule::NoFalseRollback);
+        }
         server.unsynced.extend(out.write);
         if let Some(snapshot) = out.install {
             self.seen.note(Event::Installed);
@@ -536,6 +539,10 @@ impl Model for RaftModel {
                 holds::<{ Rule::ReadSafety as usize }>,
             ),
             Property::always("logs have no gaps", holds::<{ Rule::NoGap as usize }>),
+            Property::always(
+                "no server stops by mistake",
+                holds::<{ Rule::NoFalseRollback as usize }>,
+            ),
         ]
     }
 }

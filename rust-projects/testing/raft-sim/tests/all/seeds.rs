@@ -10,16 +10,28 @@ const EVENTS: u64 = 10_000;
 
 /// Runs the simulation with this seed. If it fails, returns the violation and the command that
 /// reproduces it.
-fn violation(seed: u64) -> Option<String> {
-    let options = Options::new(seed, EVENTS);
+fn violation(seed: u64, rollbacks: bool) -> Option<String> {
+    let options = Options {
+        rollbacks,
+        ..Options::new(seed, EVENTS)
+    };
     let violation = run(&options).violation?;
     Some(format!("{violation}: {options}"))
 }
 
-/// The environment variable `KEYPROOF_SIM_SEEDS` sets the number of seeds. The default is 8, or
-/// 200 with `KEYPROOF_FULL_TESTS=1`.
 #[test]
 fn every_invariant_holds_for_all_seeds() {
+    check_seeds(false);
+}
+
+#[test]
+fn rollbacks_cause_no_wrong_reply_and_no_divergence() {
+    check_seeds(true);
+}
+
+/// The environment variable `KEYPROOF_SIM_SEEDS` sets the number of seeds. The default is 8, or
+/// 200 with `KEYPROOF_FULL_TESTS=1`.
+fn check_seeds(rollbacks: bool) {
     let seeds = match std::env::var("KEYPROOF_SIM_SEEDS") {
         Ok(text) => text.parse().expect("KEYPROOF_SIM_SEEDS is a number"),
         Err(_) => test_support::size(8, 200),
@@ -31,7 +43,7 @@ fn every_invariant_holds_for_all_seeds() {
     for first in (0..seeds).step_by(usize::try_from(cores).unwrap()) {
         let failed = thread::scope(|scope| {
             let runs = (first..seeds.min(first + cores))
-                .map(|seed| scope.spawn(move || violation(seed)))
+                .map(|seed| scope.spawn(move || violation(seed, rollbacks)))
                 .collect::<Vec<_>>();
             let mut ended = (first..)
                 .zip(runs)

@@ -75,7 +75,7 @@ fn settings(settings: &mut Settings) {
     settings.flush_bytes = 1;
     settings.compact_bytes = 1000;
     settings.keep_bytes = 100;
-    settings.check_entries = 50;
+    settings.check_interval = Duration::from_millis(300);
     settings.member = Some(Member {
         peer_addr: format!("node-{}:1", settings.raft.id),
         format: replica::MESSAGE_FORMAT,

@@ -4,6 +4,7 @@
 
 mod bounds;
 mod changes;
+mod divergence;
 mod execution;
 mod forwarding;
 mod fuzz;

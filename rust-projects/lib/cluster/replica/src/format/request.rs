@@ -17,7 +17,8 @@ pub struct RequestId {
     pub node: NodeId,
     /// Number of times that the server had started when it received the request.
     pub boot: u64,
-    /// Number of the request since the server's start, from 1.
+    /// Number of the request. Each start counts from a random number, because `boot` repeats after
+    /// a rollback.
     pub sequence: u64,
     /// Number of the server's oldest request that is not answered yet. All requests with lower
     /// numbers are complete and will not be sent again.

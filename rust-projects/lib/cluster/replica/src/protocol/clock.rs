@@ -115,7 +115,8 @@ impl Clocks {
                 self.last_replies.insert(from, now);
 
                 let round_trip = now.saturating_sub(request.sent);
-                if request.boot != server.boot || round_trip > server.settings.raft.election_timeout
+                if request.boot != server.nonce
+                    || round_trip > server.settings.raft.election_timeout
                 {
                     return;
                 }
@@ -204,7 +205,7 @@ impl Clocks {
     }
 
     fn request_clocks(&mut self, server: &mut Server) {
-        let boot = server.boot;
+        let boot = server.nonce;
         let sent = server.now.time;
         self.next_request = sent + server.steady.map_or(START_INTERVAL, |_| INTERVAL);
         self.reports

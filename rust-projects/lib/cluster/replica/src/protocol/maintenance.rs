@@ -1,7 +1,7 @@
 //! Regular maintenance: makes the engine's data durable, compacts the log and compares the
 //! replicas' hashes.
 
-use raft::{Core, Entry, Index, Input, LogId};
+use raft::{Core, Entry, Index, Input, LogId, Time};
 
 use crate::format::record::Body;
 use crate::server::Server;
@@ -10,7 +10,10 @@ use crate::state::error::StateMachineError;
 /// The state of the regular maintenance.
 #[derive(Debug)]
 pub(crate) struct Maintenance {
-    last_check: Index,
+    /// The last check that this server has proposed.
+    last_check: LogId,
+    /// The earliest time for the next check.
+    next_check: Time,
     unflushed_bytes: usize,
     flushing: bool,
     flushed: Index,
@@ -31,7 +34,8 @@ impl Maintenance {
         let entries = core.entries().filter(|entry| entry.id.index <= applied);
         let log_bytes = entries.map(Entry::size).sum();
         Self {
-            last_check: applied,
+            last_check: LogId::default(),
+            next_check: Time::ZERO,
             unflushed_bytes: log_bytes,
             flushing: false,
             // After a restart, it is unknown how much of the engine's data is durable.
@@ -64,13 +68,24 @@ impl Maintenance {
             server.actions.flush = Some(applied);
         }
 
-        if server.is_leader() && applied >= self.last_check + server.settings.check_entries {
-            self.last_check = applied;
+        let now = server.now.time;
+        if self.check_deadline(server).is_some_and(|at| at <= now) {
+            self.next_check = now + server.settings.check_interval;
             let (at, noted) = server.machine.apply_state.noted;
-            // If the proposal is refused, the next check covers these entries too.
-            let _ = server.propose_records(vec![Body::Check { at, noted }])?;
+            if let Ok(id) = server.propose_records(vec![Body::Check { at, noted }])? {
+                self.last_check = id;
+            }
         }
         Ok(())
+    }
+
+    /// Returns the time at which this leader proposes the next comparison of hashes. One check
+    /// notes the hash and the next one compares it, so two checks follow the last write.
+    pub(crate) fn check_deadline(&self, server: &Server) -> Option<Time> {
+        let applied = server.machine.applied();
+        let is_needed = server.machine.agreed() < applied.index && server.has_peers();
+        let is_ready = server.is_leader() && applied >= self.last_check;
+        (is_needed && is_ready).then_some(self.next_check)
     }
 
     /// Compacts the log if it is too long, after the engine has made everything up to `index`

@@ -17,10 +17,6 @@ use crate::event::{Answer, Client, ConfirmedLeader};
 use crate::server::Server;
 use crate::state::error::StateMachineError;
 
-/// Number of low bits in the id of a question that count the questions. The other 24 bits contain
-/// the number of the server's start.
-const QUESTION_BITS: u32 = 40;
-
 /// A client's question that needs a majority to confirm the leader.
 #[derive(Debug)]
 pub(crate) enum Question {
@@ -61,11 +57,11 @@ pub(crate) struct Reads {
 }
 
 impl Reads {
-    pub(crate) fn new(boot: u64) -> Self {
+    pub(crate) fn new(nonce: u64) -> Self {
         Self {
             // Ids of questions to the leader must differ from those before the restart, because
             // answers to old questions may still arrive.
-            last_id: boot << QUESTION_BITS,
+            last_id: nonce,
             waiting: Vec::new(),
             asked: None,
             ready: Vec::new(),

@@ -3,6 +3,9 @@
 //! A server forwards each request to the leader, which may be the server itself. It tries again
 //! when the leader changes, or when the request is not answered in time. The replies arrive in the
 //! log entry with the request's effects, so they survive a change of the leader.
+//!
+//! Each start leaves at least one request in the log. So a server that has started from an older
+//! copy of its data finds requests there that it does not remember.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,6 +15,7 @@ use crate::event::{Answer, Client};
 use crate::format::request::{Request, RequestId};
 use crate::message::PeerMessage;
 use crate::server::{Server, extra_time};
+use crate::state::error::Evidence;
 use crate::state::sessions::WINDOW;
 
 /// Size of unanswered requests, in bytes, for which a server waits one more
@@ -21,7 +25,8 @@ const BYTES_PER_RETRY: usize = 256 << 10;
 
 #[derive(Debug)]
 struct PendingRequest {
-    client: Client,
+    /// `None` for the request that records this server's start.
+    client: Option<Client>,
     request: Request,
     /// Numbers of this request's attempts that have an unknown outcome. Each of these attempts may
     /// be in the log now or later.
@@ -33,16 +38,40 @@ struct PendingRequest {
     deadline: Time,
 }
 
+impl PendingRequest {
+    fn answer(&self, server: &mut Server, answer: Answer) {
+        if let Some(client) = self.client {
+            server.actions.answers.push((client, answer));
+        }
+    }
+}
+
 /// Requests of this server's clients that are not applied yet, by sequence number.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Requests {
     pending: BTreeMap<u64, PendingRequest>,
     last_sequence: u64,
     /// Number of attempts to send a request since this server's start, over all requests.
     attempts: u64,
+    /// False until this server's log has reached the leader's term after the start. Requests wait
+    /// for that: their replies cannot arrive earlier, and in the sessions of a snapshot they would
+    /// replace the requests of a forgotten start.
+    has_caught_up: bool,
+    /// The earliest time for the next attempt to record this server's start.
+    next_record: Time,
 }
 
 impl Requests {
+    pub(crate) fn new(nonce: u64) -> Self {
+        Self {
+            pending: BTreeMap::new(),
+            last_sequence: nonce,
+            attempts: 0,
+            has_caught_up: false,
+            next_record: Time::ZERO,
+        }
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.pending.is_empty()
     }
@@ -81,26 +110,83 @@ impl Requests {
     }
 
     /// Answers the client of an applied request, if it waits on this server.
-    pub(crate) fn applied(&mut self, server: &mut Server, origin: RequestId, answer: Answer) {
-        if (origin.node, origin.boot) == (server.core.id(), server.boot)
+    pub(crate) fn applied(
+        &mut self,
+        server: &mut Server,
+        origin: RequestId,
+        answer: Answer,
+    ) -> Result<(), Evidence> {
+        if origin.node != server.core.id() {
+            return Ok(());
+        }
+        self.check_remembered(server, origin.boot, origin.sequence)?;
+
+        if origin.boot == server.boot
             && let Some(pending) = self.pending.remove(&origin.sequence)
         {
             let answer = match pending.request {
                 Request::Barrier => Answer::Readable(server.machine.time()),
                 Request::Execute(_) | Request::Attest(_) => answer,
             };
-            server.actions.answers.push((pending.client, answer));
+            pending.answer(server, answer);
+        }
+        Ok(())
+    }
+
+    /// Checks that this server has sent the latest of its requests in the state machine.
+    pub(crate) fn check_session(&self, server: &Server) -> Result<(), Evidence> {
+        match server.machine.apply_state.sessions.latest(server.core.id()) {
+            Some((boot, sequence)) => self.check_remembered(server, boot, sequence),
+            None => Ok(()),
+        }
+    }
+
+    /// Checks that an applied request of this server is from an earlier start, or from this one.
+    fn check_remembered(&self, server: &Server, boot: u64, sequence: u64) -> Result<(), Evidence> {
+        let is_own = server.nonce < sequence && sequence <= self.last_sequence;
+        if boot < server.boot || (boot == server.boot && is_own) {
+            Ok(())
+        } else {
+            Err(Evidence::ForgottenStart { boot })
         }
     }
 
     /// Ends the requests that an installed snapshot includes. Their replies are lost.
-    pub(crate) fn installed(&mut self, server: &mut Server) {
+    pub(crate) fn installed(&mut self, server: &mut Server) -> Result<(), Evidence> {
+        self.check_session(server)?;
+
         let sessions = &server.machine.apply_state.sessions;
         let mut included: Vec<_> = self.pending.keys().copied().collect();
         included.retain(|&sequence| sessions.was_applied(server.core.id(), server.boot, sequence));
         for sequence in included {
             let origin = self.origin(server, sequence);
-            self.applied(server, origin, Answer::Unknown);
+            self.applied(server, origin, Answer::Unknown)?;
+        }
+        Ok(())
+    }
+
+    /// Releases the waiting requests once this server has caught up after its start.
+    pub(crate) fn observe_log(&mut self, server: &Server) {
+        let core = &server.core;
+        let is_current = core.leader().is_some() && core.last().term == core.hard_state().term;
+        if is_current && !self.has_caught_up {
+            self.has_caught_up = true;
+            self.try_again(server.now.time);
+        }
+    }
+
+    /// Sends an empty request if the log has none from this start yet. Like any entry, it also
+    /// makes the leader compare the hashes, so a returning server is checked even in an idle
+    /// cluster.
+    pub(crate) fn record_start(&mut self, server: &mut Server) {
+        let latest = server.machine.apply_state.sessions.latest(server.core.id());
+        let is_recorded = latest.is_some_and(|(boot, _)| boot == server.boot);
+        let is_due = self.has_caught_up && self.is_empty() && self.next_record <= server.now.time;
+
+        if !is_recorded && is_due && server.has_peers() {
+            self.next_record = server.now.time + server.settings.retry;
+            let sequence = self.accept(server, None, Request::Barrier);
+            self.submit(server, &[sequence]);
         }
     }
 
@@ -117,29 +203,34 @@ impl Requests {
             let next = self.last_sequence + 1;
             if is_behind || next >= self.oldest(next) + WINDOW {
                 server.refuse(client, Refused::Busy);
-                continue;
+            } else {
+                accepted.push(self.accept(server, Some(client), request));
             }
-
-            self.last_sequence = next;
-            let timeout = server.settings.request_timeout + extra_time(request.size());
-            let pending = PendingRequest {
-                client,
-                request,
-                open_attempts: BTreeSet::new(),
-                sent_to: None,
-                next_try: server.now.time,
-                deadline: server.now.time + timeout,
-            };
-            self.pending.insert(next, pending);
-            accepted.push(next);
         }
 
         self.submit(server, &accepted);
     }
 
+    /// Adds a request to the pending ones, and returns its sequence number.
+    fn accept(&mut self, server: &Server, client: Option<Client>, request: Request) -> u64 {
+        let timeout = server.settings.request_timeout + extra_time(request.size());
+        let pending = PendingRequest {
+            client,
+            request,
+            open_attempts: BTreeSet::new(),
+            sent_to: None,
+            next_try: server.now.time,
+            deadline: server.now.time + timeout,
+        };
+
+        self.last_sequence += 1;
+        self.pending.insert(self.last_sequence, pending);
+        self.last_sequence
+    }
+
     /// Forwards the requests with these sequence numbers. Without a leader, the requests wait.
     fn submit(&mut self, server: &mut Server, sequences: &[u64]) {
-        let Some(leader) = server.core.leader() else {
+        let Some(leader) = server.core.leader().filter(|_| self.has_caught_up) else {
             for sequence in sequences {
                 if let Some(pending) = self.pending.get_mut(sequence) {
                     pending.next_try = pending.deadline;
@@ -217,7 +308,7 @@ impl Requests {
         let retry_at = server.now.time + server.settings.retry;
         pending.next_try = pending.next_try.min(retry_at);
         if matches!(why, Refused::Busy | Refused::DiskFull) {
-            server.refuse(pending.client, why);
+            pending.answer(server, Answer::Refused(why));
             self.pending.remove(&sequence);
         }
     }
@@ -242,7 +333,7 @@ impl Requests {
             } else {
                 Answer::Unknown
             };
-            server.actions.answers.push((pending.client, answer));
+            pending.answer(server, answer);
         }
 
         let due = self

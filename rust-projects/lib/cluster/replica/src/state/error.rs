@@ -22,13 +22,40 @@ pub enum StateMachineError {
     /// A received snapshot is incomplete or damaged.
     #[error(transparent)]
     Snapshot(#[from] StreamError),
+    /// This server's data must not be used any more, not even after a restart.
+    #[error("this node cannot be trusted: {0}")]
+    Untrusted(#[from] Evidence),
+}
+
+/// The reason why a server's data cannot be trusted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Evidence {
+    /// The leader's messages contradict this server's log.
+    #[error(transparent)]
+    Log(#[from] raft::Rollback),
+    /// The log contains a request of this server from a start that the server has forgotten.
+    #[error(
+        "the log contains a request from its start number {boot}, which it does not remember, so its data directory is an older copy"
+    )]
+    ForgottenStart {
+        /// The request's [`crate::RequestId::boot`].
+        boot: u64,
+    },
+    /// The leader's snapshot lacks requests that this server has applied.
+    #[error(
+        "the leader's snapshot up to entry {index} lacks writes that this node has applied, so another node has started from an older copy of its data directory"
+    )]
+    IncompleteSnapshot {
+        /// Index of the snapshot's last entry.
+        index: Index,
+    },
     /// This server's state differs from the leader's state.
     #[error(
-        "the state of this node after log entry {index} differs from the state of the leader; remove this node from the cluster and add a new one with an empty data directory"
+        "its state hash at entry {index} differs from the leader's, because of a rollback, a bug or faulty memory on one of the two nodes"
     )]
     Diverged {
-        /// Index of the entry at which the difference was noticed.
-        index: u64,
+        /// Index of the entry at which the hashes differ.
+        index: Index,
     },
 }
 

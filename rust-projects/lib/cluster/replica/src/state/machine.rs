@@ -22,7 +22,7 @@ use storage::clock::StoreTime;
 use storage::{Batch, Op, Overlay, Reader};
 
 use super::apply_state::{APPLY_STATE_KEY, ApplyState, StateEngine};
-use super::error::{StateMachineError, malformed};
+use super::error::{Evidence, StateMachineError, malformed};
 use super::hash::state_hash;
 use super::registry::Registry;
 use super::snapshot::Snapshot;
@@ -67,6 +67,9 @@ pub(crate) struct Applied {
     pub(crate) batch: Batch,
     pub(crate) outcomes: Vec<EntryOutcome>,
     pub(crate) broadcasts: Vec<(LogId, Vec<u8>)>,
+    /// The entry at which this server's hash differs from the leader's, if the last applied entry
+    /// has shown a difference.
+    pub(crate) diverged_at: Option<Index>,
 }
 
 /// The replicated state machine: applies log entries to a storage engine.
@@ -82,6 +85,8 @@ pub struct StateMachine {
     /// The messages of the latest claims, each with its log index, in ascending order. They are
     /// lost when the server restarts.
     claims: VecDeque<(Index, Hash)>,
+    /// See [`StateMachine::agreed`].
+    agreed: Index,
 }
 
 impl std::fmt::Debug for StateMachine {
@@ -115,6 +120,7 @@ impl StateMachine {
             epoch: load(reader, REGION_KEY, |bytes| codec::decode(bytes))?.unwrap_or_default(),
             attestation: Arc::new(attestation.unwrap_or_default()),
             claims: VecDeque::new(),
+            agreed: 0,
             engine,
         })
     }
@@ -163,8 +169,15 @@ impl StateMachine {
         self.apply_state.hash
     }
 
+    /// Returns the index up to which this state is known to equal the leader's, because their
+    /// hashes were compared or the leader has sent it. Returns 0 until that happens after a start.
+    #[must_use]
+    pub fn agreed(&self) -> Index {
+        self.agreed
+    }
+
     /// Applies committed entries, of which the first must follow the last applied entry. Stops
-    /// early after about `max_bytes` bytes.
+    /// early after about `max_bytes` bytes, and after an entry that shows a divergence.
     ///
     /// # Errors
     /// After an error, no entry was applied, and the state machine must not be used before
@@ -211,6 +224,10 @@ impl StateMachine {
                         applied.broadcasts.push((entry.id, broadcast));
                     }
 
+                    if let Body::Check { at, noted } = record.body {
+                        applied.diverged_at = self.check_hash(entry.id.index, at, noted);
+                    }
+
                     let outcome =
                         self.apply_one(entry.id, record.body, &overlay, read_value, batch)?;
                     applied.outcomes.extend(outcome);
@@ -223,7 +240,7 @@ impl StateMachine {
 
             applied.count += 1;
             bytes += entry.size();
-            if bytes + CHANGE_BYTES * batch.len() >= max_bytes {
+            if bytes + CHANGE_BYTES * batch.len() >= max_bytes || applied.diverged_at.is_some() {
                 break;
             }
         }
@@ -272,7 +289,7 @@ impl StateMachine {
                 self.attest(&request, origin.node, batch);
                 return Ok(Some(EntryOutcome::Done(origin, id)));
             }
-            Body::Check { at, noted } => self.check_hash(id.index, at, noted)?,
+            Body::Check { .. } => {}
             Body::Attest(prefix, cluster, members) => {
                 self.set_prefix(prefix, cluster, members, batch);
             }
@@ -287,28 +304,50 @@ impl StateMachine {
 
     /// Reloads the state from the engine.
     pub(crate) fn reload(&mut self) -> Result<(), StateMachineError> {
+        let agreed = self.agreed;
         *self = Self::open(Arc::clone(&self.engine), &self.apply_state.configuration)?;
+        self.agreed = agreed.min(self.applied().index);
         Ok(())
     }
 
     /// Replaces the complete state by a received snapshot. This is atomic, and durable when the
     /// function returns. After an error, a restart finds either the old state or the new one.
     pub(crate) fn install(&mut self, staged: ReceivedSnapshot) -> Result<(), StateMachineError> {
+        // This state may be the only copy of writes that the leader has lost. The entries cannot be
+        // compared, but a later state of the same history has applied all requests of this one.
+        let index = staged.last().index;
+        if !staged
+            .apply_state
+            .sessions
+            .follow(&self.apply_state.sessions)
+        {
+            return Err(Evidence::IncompleteSnapshot { index }.into());
+        }
+
         // Let go of the old engine first, so that the new one can have its memory.
         self.engine = Arc::new(storage::MemoryEngine::new());
         *self = Self::open(staged.staging.switch()?, self.configuration())?;
+        self.agreed = index;
         Ok(())
     }
 
     /// Applies a [`Body::Check`] in the entry `index`. `noted` is the leader's hash at entry `at`.
-    fn check_hash(&mut self, index: Index, at: Index, noted: u64) -> Result<(), StateMachineError> {
+    /// Returns `at` if this server had another hash there.
+    fn check_hash(&mut self, index: Index, at: Index, noted: u64) -> Option<Index> {
+        let own = (index, self.apply_state.hash);
+        let (own_at, own_hash) = std::mem::replace(&mut self.apply_state.noted, own);
+
         // Compare only if this server's previous check is also entry `at`.
-        let (own_at, own_hash) = self.apply_state.noted;
-        if at == own_at && noted != own_hash {
-            return Err(StateMachineError::Diverged { index });
+        if at != own_at {
+            return None;
         }
-        self.apply_state.noted = (index, self.apply_state.hash);
-        Ok(())
+        if noted != own_hash {
+            return Some(at);
+        }
+
+        // Checks change no data, so two consecutive ones confirm the whole state.
+        self.agreed = if at + 1 == index { index } else { at };
+        None
     }
 
     fn reconfigure(&mut self, configuration: &Configuration, batch: &mut Batch) {
@@ -506,7 +545,8 @@ mod tests {
             id: LogId::new(1, index),
             payload: Payload::Command(record.encode()),
         };
-        machine.apply(&[entry], 1, |_, _, _| Ok(Ok(None))).is_ok()
+        let applied = machine.apply(&[entry], 1, |_, _, _| Ok(Ok(None)));
+        applied.unwrap().diverged_at.is_none()
     }
 
     /// A log entry that compares the replicas' hashes refers to an earlier entry of the same kind.

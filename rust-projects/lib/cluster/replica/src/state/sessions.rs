@@ -79,9 +79,24 @@ impl Sessions {
         let session = self.0.get(&node).filter(|session| session.boot == boot);
         session.is_some_and(|session| session.holds(sequence))
     }
+
+    /// Returns the `boot` and the `sequence` of the latest applied request of server `node`.
+    pub(crate) fn latest(&self, node: NodeId) -> Option<(u64, u64)> {
+        self.0.get(&node).map(Session::latest)
+    }
+
+    /// Returns whether these sessions can result from `earlier` by applying further requests.
+    pub(crate) fn follow(&self, earlier: &Self) -> bool {
+        let mut sessions = earlier.0.iter();
+        sessions.all(|(&node, session)| self.latest(node) >= Some(session.latest()))
+    }
 }
 
 impl Session {
+    fn latest(&self) -> (u64, u64) {
+        (self.boot, self.above.last().copied().unwrap_or(self.low))
+    }
+
     fn holds(&self, sequence: u64) -> bool {
         sequence <= self.low || self.above.contains(&sequence)
     }

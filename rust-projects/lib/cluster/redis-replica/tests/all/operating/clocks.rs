@@ -147,11 +147,12 @@ fn one_fast_monotonic_clock_does_not_shorten_ttls() {
 #[test]
 fn restart_with_clocks_set_back_does_not_reset_ttls() {
     let mut cluster = with_lock();
-    cluster.advance_ms(11_000);
+    // The leader saves the time ten seconds after the last entry, the second check of the hashes.
+    cluster.advance_ms(13_000);
     set_all_clocks(&mut cluster, -HOUR_MS);
     (1..=3).for_each(|node| cluster.restart(node, settings));
     cluster.advance_ms(2000);
-    assert!((47_000..=50_000).contains(&ttl_ms(&mut cluster, "lock")));
+    assert!((45_000..=50_000).contains(&ttl_ms(&mut cluster, "lock")));
 }
 
 #[test]

@@ -1,0 +1,126 @@
+//! The comparison of the servers' hashes.
+
+use raft::{Envelope, Index, Message, NodeId, Payload};
+use replica::PeerMessage;
+
+use crate::support::{Cluster, next_node};
+
+/// Time within which the servers compare their hashes after a write: two intervals, and a margin.
+const CHECK_MS: u64 = 2500;
+
+/// Returns a cluster in which each server has compared its whole state.
+fn quiet_cluster() -> Cluster {
+    let mut cluster = Cluster::new(|_| {});
+    cluster.advance_ms(CHECK_MS);
+    cluster
+}
+
+/// Lets `follower` receive the value `wrong` wherever the leader has sent `right`.
+fn alter_values(cluster: &mut Cluster, follower: NodeId) {
+    cluster.tamper = Some(Box::new(move |message| {
+        let mut altered = message.clone();
+        let PeerMessage::Raft(Envelope {
+            to,
+            message: Message::Append { entries, .. },
+            ..
+        }) = &mut altered
+        else {
+            return None;
+        };
+
+        for entry in entries.iter_mut().filter(|_| *to == follower) {
+            if let Payload::Command(command) = &mut entry.payload
+                && let Some(start) = command.windows(5).position(|part| part == b"right")
+            {
+                *command = [&command[..start], b"wrong", &command[start + 5..]]
+                    .concat()
+                    .into();
+            }
+        }
+        Some(altered)
+    }));
+}
+
+fn last_index(cluster: &Cluster) -> Index {
+    cluster.servers[&cluster.leader()].core().last().index
+}
+
+#[track_caller]
+fn assert_all_agree(cluster: &Cluster) {
+    for (node, server) in &cluster.servers {
+        assert_eq!(server.machine().agreed(), last_index(cluster), "{node}");
+    }
+}
+
+#[test]
+fn idle_cluster_agrees_on_everything_and_writes_nothing() {
+    let mut cluster = quiet_cluster();
+    cluster.write(1, "SET key value");
+    cluster.advance_ms(CHECK_MS);
+    assert_all_agree(&cluster);
+
+    let last = last_index(&cluster);
+    cluster.advance_ms(60_000);
+    assert_eq!(last_index(&cluster), last);
+}
+
+#[test]
+fn diverged_follower_stops_without_a_further_write() {
+    let mut cluster = quiet_cluster();
+    let follower = cluster.follower();
+    alter_values(&mut cluster, follower);
+
+    cluster.write(cluster.leader(), "SET key right");
+    cluster.advance_ms(CHECK_MS);
+
+    assert!(!cluster.servers.contains_key(&follower));
+    assert_eq!(cluster.servers.len(), 2);
+    assert_all_agree(&cluster);
+}
+
+#[test]
+fn diverged_follower_stops_under_load() {
+    let mut cluster = quiet_cluster();
+    let follower = cluster.follower();
+    alter_values(&mut cluster, follower);
+
+    cluster.write(cluster.leader(), "SET key right");
+    for _ in 0..CHECK_MS / 10 {
+        cluster.write(cluster.leader(), "INCR counter");
+        cluster.advance_ms(10);
+    }
+
+    assert!(!cluster.servers.contains_key(&follower));
+    assert_eq!(cluster.servers.len(), 2);
+}
+
+#[test]
+fn new_leader_checks_the_last_write_of_the_old_one() {
+    let mut cluster = quiet_cluster();
+    let leader = cluster.leader();
+    let diverged = next_node(leader);
+    alter_values(&mut cluster, diverged);
+
+    cluster.write(leader, "SET key right");
+    cluster.cut_off = [diverged].into();
+    let to = next_node(diverged);
+    cluster.step(leader, replica::Event::Transfer { client: 0, to });
+    cluster.advance_ms(100);
+    assert_eq!(cluster.leader(), to);
+
+    cluster.cut_off.clear();
+    cluster.advance_ms(CHECK_MS);
+    assert!(!cluster.servers.contains_key(&diverged));
+}
+
+#[test]
+fn restarted_follower_is_checked_in_an_idle_cluster() {
+    let mut cluster = quiet_cluster();
+    let follower = cluster.follower();
+
+    cluster.restart(follower, |_| {});
+    assert_eq!(cluster.servers[&follower].machine().agreed(), 0);
+    cluster.advance_ms(CHECK_MS);
+
+    assert_all_agree(&cluster);
+}
