@@ -50,6 +50,8 @@ pub(crate) struct Director {
     pub(crate) injected: BTreeMap<Kind, u64>,
     /// Number of TTLs that were measured across a clock jump.
     pub(crate) ttls_measured: u64,
+    /// Number of rollbacks after which the node has stopped. After the others, it has caught up.
+    pub(crate) rollbacks_noticed: u64,
 }
 
 impl Director {
@@ -90,6 +92,7 @@ impl Director {
             shared,
             injected: BTreeMap::new(),
             ttls_measured: 0,
+            rollbacks_noticed: 0,
         };
         director.reconcile()?;
         Ok(director)
@@ -183,6 +186,12 @@ impl Director {
             }
             Fault::RollingRestart => self.rolling_restart().await?,
             Fault::Replace(place) => self.replace(*place).await?,
+            Fault::Rollback(place) => {
+                // `reconcile` starts the node again.
+                self.node(*place).kill();
+                self.members.copy_data(*place)?;
+                true
+            }
             Fault::ClockJump(..) | Fault::AllClocksJump(_) => {
                 let key = ExpiringKey::set(self.addr_for(number), number).await;
                 self.expiring.extend(key.map(|key| (number, key)));
@@ -223,8 +232,43 @@ impl Director {
         }
         let ended = self.active.remove(&number);
         self.reconcile()?;
-        if ended == Some(Fault::AllDisksFull) {
-            self.wait_for_writes().await?;
+        match ended {
+            Some(Fault::AllDisksFull) => self.wait_for_writes(self.members.places()).await,
+            Some(Fault::Rollback(place)) => self.roll_back(place).await,
+            _ => Ok(()),
+        }
+    }
+
+    fn node(&mut self, place: Node) -> &mut Process {
+        self.nodes.get_mut(&place).expect("each place has a node")
+    }
+
+    /// Restarts a node from the copy of its directory. It must then stop as untrusted, or catch up.
+    async fn roll_back(&mut self, place: Node) -> Result<()> {
+        // No write may be lost, so the other nodes must first have all acknowledged ones.
+        self.node(place).kill();
+        let others = self.members.places().filter(|&other| other != place);
+        self.wait_for_writes(others).await?;
+
+        self.members.restore_data(place)?;
+        self.node(place).restart()?;
+
+        let began = Instant::now();
+        let addr = self.shared.addrs[place - 1];
+        while !self.shared.is_stopped() && send(addr, &["SET recovered x"]).await.is_none() {
+            match self.node(place).ended() {
+                Some(_) if self.members.is_untrusted(place) => {
+                    self.rollbacks_noticed += 1;
+                    return self.replace(place).await.map(drop);
+                }
+                Some(status) => self
+                    .shared
+                    .report_violation(format!("node {place} exited after a rollback: {status}")),
+                None if began.elapsed() > TIMEOUT => self.shared.report_violation(format!(
+                    "node {place} neither stops nor catches up after a rollback"
+                )),
+                None => tokio::time::sleep(POLL_INTERVAL).await,
+            }
         }
         Ok(())
     }
@@ -234,16 +278,17 @@ impl Director {
         self.shared.addrs[number % self.shared.addrs.len()]
     }
 
-    /// Waits until each node has executed a write. Records a violation if this takes too long.
-    async fn wait_for_writes(&mut self) -> Result<()> {
+    /// Waits until each of these nodes has executed a write. Records a violation if this takes too
+    /// long.
+    async fn wait_for_writes(&mut self, places: impl Iterator<Item = Node>) -> Result<()> {
         let began = Instant::now();
-        for place in self.members.places() {
+        for place in places {
             let addr = self.shared.addrs[place - 1];
             while !self.shared.is_stopped() && send(addr, &["SET recovered x"]).await.is_none() {
                 self.check_for_exit()?;
                 if began.elapsed() > TIMEOUT {
                     self.shared.report_violation(format!(
-                        "node {place} refuses writes although all disks have space again"
+                        "node {place} refuses writes although it has a quorum and disk space"
                     ));
                 }
                 tokio::time::sleep(POLL_INTERVAL).await;
@@ -273,10 +318,7 @@ impl Director {
     /// Kills a node, deletes its data, and removes it from the cluster. Then adds a new node in its
     /// place, as a voter. Returns false if one of these steps failed.
     async fn replace(&mut self, place: Node) -> Result<bool> {
-        let Some(process) = self.nodes.get_mut(&place) else {
-            return Ok(false);
-        };
-        process.kill();
+        self.node(place).kill();
         self.members.delete_data(place)?;
 
         let old = self.members.id(place).to_string();
@@ -285,10 +327,9 @@ impl Director {
         }
 
         let new = self.members.assign_new_id(place).to_string();
-        if let Some(process) = self.nodes.get_mut(&place) {
-            process.set_command(self.members.joining_command(place)?);
-            process.restart()?;
-        }
+        let command = self.members.joining_command(place)?;
+        self.node(place).set_command(command);
+        self.node(place).restart()?;
         if !self.admin_command(place, &["promote", &new]).await? {
             return Ok(false);
         }
@@ -333,9 +374,7 @@ impl Director {
     /// false if a node does not serve requests in time.
     async fn rolling_restart(&mut self) -> Result<bool> {
         for id in self.nodes.keys().copied().collect::<Vec<_>>() {
-            let Some(node) = self.nodes.get_mut(&id) else {
-                continue;
-            };
+            let node = self.node(id);
             if node.is_running() {
                 node.terminate()?;
             }

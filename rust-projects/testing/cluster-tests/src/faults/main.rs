@@ -11,10 +11,10 @@
 //! # What it guarantees
 //!
 //! A run fails if one of the following happens: a history has no valid order; a read at the end
-//! does not find an acknowledged write; a node ends by itself; the nodes do not agree after the
-//! last fault; a client gets an invalid reply; a clock jump changes a TTL; a node refuses writes
-//! after its disk has space again; no fault was injected. A check of a history that takes too long
-//! counts as inconclusive.
+//! does not find an acknowledged write; a node ends by itself, unless it was rolled back; the nodes
+//! do not agree after the last fault; a client gets an invalid reply; a clock jump changes a TTL; a
+//! node refuses writes after its disk has space again; no fault was injected. A check of a history
+//! that takes too long counts as inconclusive.
 //!
 //! # Limits
 //!
@@ -65,7 +65,7 @@ const DISK_MIB: u32 = 768;
 
 const EXAMPLES: &str = "\
 Examples:
-  cargo run --release -p cluster-tests --bin faults -- --minutes 5
+  cargo run --release -p cluster-tests --bin faults -- --minutes 5 --without rollback
   cargo run --release -p cluster-tests --bin faults -- --load transactions --seed 2026";
 
 /// Runs real nodes under load and faults, and checks what clients saw.
@@ -90,6 +90,9 @@ pub(crate) struct Arguments {
     /// Operations per second of all clients together; only for --load keys
     #[arg(long, default_value_t = 2500, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     rate: u32,
+    /// Kinds of faults to leave out, separated by commas
+    #[arg(long, value_enum, value_delimiter = ',', value_name = "KINDS")]
+    without: Vec<Kind>,
     /// Directory for the data, on a disk [default: below the build directory]
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
@@ -100,6 +103,9 @@ pub(crate) struct Arguments {
     /// File for the results, as JSON
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
+    /// File for the history of each key, as JSON lines for Porcupine; only for --load keys
+    #[arg(long, value_name = "FILE")]
+    histories: Option<PathBuf>,
 }
 
 /// The load of a run.
@@ -280,7 +286,8 @@ async fn inject(
     let shared = Arc::new(Shared::new(
         addrs.iter().map(|&[client, _]| client).collect(),
     ));
-    let (disks, kinds, skipped) = prepare_faults(dir, arguments.nodes);
+    let (disks, mut kinds, skipped) = prepare_faults(dir, arguments.nodes);
+    kinds.retain(|kind| !arguments.without.contains(kind));
     eprintln!(
         "faults: seed {seed}, {} nodes, {} minutes",
         arguments.nodes, arguments.minutes
@@ -331,7 +338,11 @@ async fn inject(
         lasted,
         (skipped, interrupted, transactions),
     );
-    summary.keep_violated(&shared, dir)?;
+    // The directory is kept if the run has failed.
+    let kept = dir.join("histories.jsonl");
+    shared
+        .recorder
+        .write(arguments.histories.as_ref().unwrap_or(&kept))?;
     Ok(summary)
 }
 

@@ -11,6 +11,9 @@ use super::director::Programs;
 use super::plan::Node;
 use test_support::{FakeClock, Result, doing, initial_token, node_command};
 
+/// Name of the directory with the older copy of a node's data.
+const COPY: &str = "copy";
+
 /// The nodes of the cluster. Each node has a place, numbered from 1, with fixed addresses. If a
 /// node is replaced, the new node gets the same place and a new id, because ids are never reused.
 pub(crate) struct Members {
@@ -69,6 +72,25 @@ impl Members {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Copies the data of the node at `place`, for [`Self::restore_data`]. The node must not be
+    /// running.
+    pub(crate) fn copy_data(&self, place: Node) -> Result<()> {
+        copy_durably(&node_dir(&self.dir, place), &self.dir.join(COPY))
+    }
+
+    /// Replaces the data of the node at `place` by the copy. The node must not be running.
+    pub(crate) fn restore_data(&self, place: Node) -> Result<()> {
+        let copy = self.dir.join(COPY);
+        self.delete_data(place)?;
+        copy_durably(&copy, &node_dir(&self.dir, place))?;
+        std::fs::remove_dir_all(copy).map_err(doing("delete the copy of a node's data"))
+    }
+
+    /// Returns whether the node at `place` has marked its data as untrusted.
+    pub(crate) fn is_untrusted(&self, place: Node) -> bool {
+        node_dir(&self.dir, place).join("UNTRUSTED").exists()
     }
 
     /// Returns the command that starts the node at `place`. The node must already be a member or an
@@ -138,6 +160,18 @@ impl Members {
             Err(String::from_utf8_lossy(&output.stderr).trim().to_owned())
         })
     }
+}
+
+/// Copies the directory `from` to the new directory `to`, so that the copy survives a power cut.
+fn copy_durably(from: &Path, to: &Path) -> Result<()> {
+    let failed = || doing(format!("copy {}", from.display()));
+    let status = Command::new("cp").arg("-a").args([from, to]).status();
+    if !status.map_err(failed())?.success() {
+        return Err(failed()(ErrorKind::Other.into()));
+    }
+
+    let dir = std::fs::File::open(to).map_err(failed())?;
+    rustix::fs::syncfs(dir).map_err(|error| failed()(error.into()))
 }
 
 /// Returns the data directory of the node at `place`.

@@ -19,7 +19,7 @@ use super::proxy::Cut;
 pub(crate) type Node = usize;
 
 /// A kind of fault.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, clap::ValueEnum)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Kind {
     /// A node is killed with SIGKILL, and restarted later.
@@ -46,6 +46,8 @@ pub(crate) enum Kind {
     RollingRestart,
     /// A node is killed with SIGKILL, and its data is deleted. A new node replaces it.
     Replace,
+    /// A node restarts from an older copy of its directory. If it stops, a new node replaces it.
+    Rollback,
     /// The disk of a node is full.
     FullDisk,
     /// The disks of all nodes are full, and a client writes large values. Afterwards, each node
@@ -60,7 +62,7 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    pub(crate) const ALL: [Self; 17] = [
+    pub(crate) const ALL: [Self; 18] = [
         Self::Kill,
         Self::KillAll,
         Self::PowerCut,
@@ -73,6 +75,7 @@ impl Kind {
         Self::Break,
         Self::RollingRestart,
         Self::Replace,
+        Self::Rollback,
         Self::FullDisk,
         Self::AllDisksFull,
         Self::ClockJump,
@@ -85,7 +88,7 @@ impl Kind {
     fn is_exclusive(self) -> bool {
         matches!(
             self,
-            Self::RollingRestart | Self::Replace | Self::AllDisksFull
+            Self::RollingRestart | Self::Replace | Self::Rollback | Self::AllDisksFull
         )
     }
 
@@ -113,6 +116,7 @@ impl Kind {
             Self::Break => "connections of a node broken",
             Self::RollingRestart => "rolling restart",
             Self::Replace => "dead node replaced by a new one",
+            Self::Rollback => "node restarted from an older copy of its directory",
             Self::FullDisk => "full disk of a node",
             Self::AllDisksFull => "full disks of all nodes at once",
             Self::ClockJump => "clock jump on a node",
@@ -136,6 +140,8 @@ pub(crate) enum Fault {
     Break(Node),
     RollingRestart,
     Replace(Node),
+    /// Copies the directory at the beginning of the fault, and restores the copy at the end.
+    Rollback(Node),
     FullDisk(Node),
     AllDisksFull,
     /// The node's clock is this many seconds ahead, or behind if the number is negative.
@@ -157,6 +163,7 @@ impl Fault {
             Self::Break(_) => Kind::Break,
             Self::RollingRestart => Kind::RollingRestart,
             Self::Replace(_) => Kind::Replace,
+            Self::Rollback(_) => Kind::Rollback,
             Self::FullDisk(_) => Kind::FullDisk,
             Self::AllDisksFull => Kind::AllDisksFull,
             Self::ClockJump(..) => Kind::ClockJump,
@@ -183,6 +190,7 @@ impl Fault {
             }
             Self::Break(node) => Self::Break(swap(node)),
             Self::Replace(node) => Self::Replace(swap(node)),
+            Self::Rollback(node) => Self::Rollback(swap(node)),
             Self::FullDisk(node) => Self::FullDisk(swap(node)),
             Self::ClockJump(node, seconds) => Self::ClockJump(swap(node), seconds),
             Self::KillAll
@@ -236,6 +244,10 @@ const WARM_UP: Duration = Duration::from_secs(1);
 /// Each kind in `kinds` occurs once before any kind occurs again, except for additional faults that
 /// overlap with others.
 pub(crate) fn plan(seed: u64, nodes: Node, length: Duration, kinds: &[Kind]) -> Vec<Step> {
+    if kinds.is_empty() {
+        return Vec::new();
+    }
+
     let mut rng = SmallRng::seed_from_u64(seed);
     let mut steps = Vec::new();
     let mut deck = Vec::new();
@@ -343,6 +355,7 @@ fn random_fault(rng: &mut SmallRng, kind: Kind, node: Node, nodes: Node) -> Faul
         Kind::Break => Fault::Break(node),
         Kind::RollingRestart => Fault::RollingRestart,
         Kind::Replace => Fault::Replace(node),
+        Kind::Rollback => Fault::Rollback(node),
         Kind::FullDisk => Fault::FullDisk(node),
         Kind::AllDisksFull => Fault::AllDisksFull,
         Kind::ClockJump => Fault::ClockJump(node, jump_seconds(rng)),
@@ -437,7 +450,7 @@ pub(crate) fn desired<'a>(nodes: Node, faults: impl Iterator<Item = &'a Fault>) 
                 .values_mut()
                 .for_each(|ahead| *ahead += seconds),
             Fault::ExpensiveRequests => desired.has_expensive_requests = true,
-            Fault::Break(_) | Fault::RollingRestart | Fault::Replace(_) => {}
+            Fault::Break(_) | Fault::RollingRestart | Fault::Replace(_) | Fault::Rollback(_) => {}
         }
     }
 

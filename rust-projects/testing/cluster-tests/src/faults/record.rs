@@ -6,13 +6,18 @@
 //! operations have ended.
 
 use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{BufWriter, Write};
+use std::path::Path;
 use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use rand::Rng;
 use rand::rngs::SmallRng;
 use resp::Reply;
+use serde_json::json;
 use simulation::history::{Call, Operation, Response, Verdict};
+use test_support::doing;
 
 use super::locked;
 
@@ -222,6 +227,42 @@ impl Recorder {
     pub(crate) fn history(&self, key: usize) -> Vec<Call> {
         self.inner().keys[key].calls.clone()
     }
+
+    /// Writes the history of each key as a line of JSON, for the program in `porcupine`.
+    pub(crate) fn write(&self, path: &Path) -> test_support::Result<()> {
+        let write = || {
+            let mut file = BufWriter::new(File::create(path)?);
+            for (key, Key { calls, .. }) in self.inner().keys.iter().enumerate() {
+                if !calls.is_empty() {
+                    let calls = Vec::from_iter(calls.iter().map(to_json));
+                    writeln!(file, "{}", json!({ "key": name(key), "calls": calls }))?;
+                }
+            }
+            file.flush()
+        };
+        write().map_err(doing(format!("write {}", path.display())))
+    }
+}
+
+fn to_json(call: &Call) -> serde_json::Value {
+    let (operation, argument) = match call.operation {
+        Operation::Get => ("get", 0),
+        Operation::Set(value) => ("set", value),
+        Operation::Delete => ("delete", 0),
+        Operation::Increment => ("increment", 0),
+    };
+    let result = match call.returned {
+        Some((_, Response::Value(Some(number)) | Response::Number(number))) => number,
+        Some((_, Response::Value(None) | Response::Done)) | None => 0,
+    };
+
+    json!({
+        "operation": operation,
+        "argument": argument,
+        "called": call.called,
+        "returned": call.returned.map(|(time, _)| time),
+        "result": result,
+    })
 }
 
 impl Inner {

@@ -35,6 +35,7 @@ pub(crate) struct Summary {
     lost_acknowledged_writes: usize,
     faults: BTreeMap<Kind, u64>,
     ttls_measured: u64,
+    rollbacks_noticed: u64,
     skipped: Vec<String>,
     longest_unavailability_s: f64,
     longest_unavailability_with_majority_s: f64,
@@ -73,6 +74,7 @@ impl Summary {
             lost_acknowledged_writes: verdicts.lost,
             faults: director.injected.clone(),
             ttls_measured: director.ttls_measured,
+            rollbacks_noticed: director.rollbacks_noticed,
             skipped,
             longest_unavailability_s: unavailable.longest.as_secs_f64(),
             longest_unavailability_with_majority_s: unavailable.longest_with_majority.as_secs_f64(),
@@ -112,19 +114,6 @@ impl Summary {
         let text = serde_json::to_string_pretty(self).map_err(std::io::Error::from);
         text.and_then(|text| std::fs::write(path, text + "\n"))
             .map_err(doing(format!("write {}", path.display())))
-    }
-
-    /// Writes each history that is not linearizable to a file in `dir`.
-    pub(crate) fn keep_violated(&self, shared: &Shared, dir: &Path) -> Result<(), Error> {
-        for key in
-            (0..shared.recorder.keys()).filter(|&key| self.keys_violated.contains(&name(key)))
-        {
-            let path = dir.join(format!("history-{}.txt", name(key)));
-            let lines = shared.recorder.history(key).into_iter();
-            let lines: String = lines.map(|call| format!("{call:?}\n")).collect();
-            std::fs::write(&path, lines).map_err(doing(format!("write {}", path.display())))?;
-        }
-        Ok(())
     }
 }
 
@@ -199,6 +188,11 @@ impl fmt::Display for Summary {
             f,
             "TTLs measured across a clock jump: {}",
             self.ttls_measured
+        )?;
+        writeln!(
+            f,
+            "nodes that stopped after a rollback: {}",
+            self.rollbacks_noticed
         )?;
         writeln!(f, "faults: {}", self.faults.values().sum::<u64>())?;
         for kind in Kind::ALL {
