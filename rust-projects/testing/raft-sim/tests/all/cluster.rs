@@ -2,7 +2,11 @@
 
 use std::time::Duration;
 
-use raft_sim::{Cluster, Setup};
+use executor::Request;
+use raft_sim::{Cluster, Setup, Stop};
+use redis_replica::Answer;
+use replica::Evidence;
+use resp::Reply;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -31,4 +35,30 @@ fn paused_leader_steps_down_when_it_continues() {
         alone.next_time().is_some(),
         "the server must still have timers after its pause"
     );
+}
+
+#[test]
+fn rolled_back_server_gives_no_reply_of_an_old_request() {
+    let mut cluster = cluster_with_leader(3, 4);
+    let increment = |cluster: &mut Cluster, amount: &'static str| {
+        let words = ["INCRBY", amount, amount].map(Into::into);
+        let request = Request::command(Default::default(), words.into()).unwrap();
+        let client = cluster.write(3, vec![request]).unwrap();
+        cluster.wait(client, TIMEOUT).unwrap()
+    };
+
+    let copy = cluster.copy_disks(3);
+    cluster.stop(3, Stop::Kill);
+    cluster.start(3).unwrap();
+    let first = increment(&mut cluster, "7");
+    assert_eq!(first, Some(Answer::Replies(vec![Reply::Integer(7)])));
+
+    // A new leader does not know what server 3 has acknowledged, and sends it the old request.
+    (1..=3).for_each(|id| cluster.stop(id, Stop::Kill));
+    cluster.roll_back(copy);
+    cluster.start_all().unwrap();
+
+    assert_eq!(increment(&mut cluster, "8"), None);
+    let evidence = Evidence::ForgottenStart { boot: 2 };
+    assert_eq!(cluster.evidence(3), Some(evidence));
 }
