@@ -88,7 +88,7 @@ pub use error::{DamagedValue, Error, Result};
 pub use flatten::flatten;
 pub use identity::{Identity, belongs_to_node};
 pub use memory::MemoryEngine;
-pub use overlay::{Overlay, PendingChanges};
+pub use overlay::{Overlay, PendingChanges, RangeSet};
 pub use owner::{EngineKind, Owner};
 pub use range::{Direction, KeyRange, successor};
 #[cfg(feature = "sled")]

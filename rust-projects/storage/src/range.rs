@@ -87,7 +87,7 @@ impl KeyRange {
     }
 
     /// Returns the keys of the range that are less than `key`, and the others.
-    pub(crate) fn split_at(self, key: &Bytes) -> [Self; 2] {
+    pub fn split_at(self, key: &Bytes) -> [Self; 2] {
         let ends_before = match &self.end {
             Bound::Included(end) | Bound::Excluded(end) => end < key,
             Bound::Unbounded => false,

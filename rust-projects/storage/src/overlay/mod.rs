@@ -35,7 +35,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use crate::{Direction, Entries, KeyRange, Keys, Op, Reader, Result, Usage};
-pub(crate) use range_set::RangeSet;
+pub use range_set::RangeSet;
 
 /// Number of deleted keys in a row from which a jump is cheaper than passing them.
 const MIN_RUN_KEYS: usize = 8;

@@ -64,7 +64,7 @@ fn key_range(first: &Bytes, end: &End) -> KeyRange {
 /// The union of some ranges. Each operation takes logarithmic time, plus the time for the ranges
 /// that it merges or returns.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct RangeSet {
+pub struct RangeSet {
     /// The end of each range, by its first key. No two ranges overlap or touch.
     ends: BTreeMap<Bytes, End>,
 }
@@ -80,11 +80,12 @@ impl RangeSet {
     }
 
     /// Returns the separate ranges in ascending order.
-    pub(super) fn ranges(&self) -> impl Iterator<Item = KeyRange> {
+    pub fn ranges(&self) -> impl Iterator<Item = KeyRange> {
         self.ends.iter().map(|(first, end)| key_range(first, end))
     }
 
-    pub(crate) fn contains(&self, key: &[u8]) -> bool {
+    /// Returns true if `key` is in the set.
+    pub fn contains(&self, key: &[u8]) -> bool {
         self.last_from(key)
             .is_some_and(|(_, end)| end.is_after(key))
     }
@@ -95,6 +96,11 @@ impl RangeSet {
             .is_some_and(|(_, end)| *end >= End::of(range))
     }
 
+    /// Returns true if a key of `range` is in the set.
+    pub fn overlaps(&self, range: &KeyRange) -> bool {
+        !self.is_empty() && self.overlapping(range).next().is_some()
+    }
+
     /// Returns the parts of `range` that are in the set, in ascending order.
     pub(super) fn parts_of(&self, range: &KeyRange) -> impl Iterator<Item = KeyRange> {
         let lowest = first_key(range);
@@ -103,7 +109,8 @@ impl RangeSet {
             .map(move |(first, end)| key_range(first.max(&lowest), end.min(&highest)))
     }
 
-    pub(crate) fn insert(&mut self, range: &KeyRange) {
+    /// Adds the keys of `range`.
+    pub fn insert(&mut self, range: &KeyRange) {
         let mut first = first_key(range);
         let mut end = End::of(range);
         if !end.is_after(&first) {
@@ -129,7 +136,7 @@ impl RangeSet {
 
     /// Splits `range` around the first `max_cuts` ranges of this set that a scan in `direction`
     /// meets. Returns the other parts in the order of that scan.
-    pub(super) fn cut_from(
+    pub fn cut_from(
         &self,
         range: &KeyRange,
         direction: Direction,

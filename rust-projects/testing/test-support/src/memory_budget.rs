@@ -131,6 +131,40 @@ pub fn check_pending_entries(port: u16, process: u32) {
     assert!(matches!(call(&mut client, &READ), Reply::Array(_)));
 }
 
+/// Removes most records of several large collections, each with one command on a full store.
+///
+/// # Panics
+/// Panics if a removal fails, or if the server exceeds the budget.
+pub fn check_removals(port: u16, process: u32) {
+    const LEN: i64 = 300_000;
+    const DELIVER: &str = "redis.pcall('xgroup', 'create', 'k', 'g', 0, 'mkstream')
+        for _ = 1, 1000 do redis.call('xadd', 'k', '*', 'n', 1) end
+        redis.call('xreadgroup', 'group', 'g', 'a', 'streams', 'k', '>')";
+    const ADD: &str = "for i = ARGV[1], ARGV[1] + 999 do redis.call('zadd', 'k', i, i) end";
+    // Each of these entries fills a page.
+    const APPEND: &str =
+        "for _ = 1, 1000 do redis.call('xadd', 'k', '*', 'n', ('x'):rep(1100)) end";
+
+    let mut client = connect(port);
+    for (add_thousand, removal, expected) in [
+        (DELIVER, "XGROUP DESTROY k g", 1),
+        (DELIVER, "XGROUP DELCONSUMER k g a", LEN),
+        (ADD, "ZREMRANGEBYRANK k 5 -6", LEN - 10),
+        (APPEND, "XTRIM k MAXLEN 10", LEN - 10),
+    ] {
+        for first in (0..LEN).step_by(1000) {
+            let add = ["EVAL", add_thousand, "0", &first.to_string()];
+            assert_eq!(call(&mut client, &add), Reply::Null);
+        }
+        fill_with_long_keys(&mut client);
+
+        let reply = call(&mut client, &Vec::from_iter(removal.split(' ')));
+        assert_eq!(reply, Reply::Integer(expected), "{removal}");
+        check_peak(process, removal);
+        assert_eq!(call(&mut client, &["FLUSHDB"]), Reply::OK);
+    }
+}
+
 /// Lets 100 producers each send a job of 1 MiB at the same time.
 ///
 /// # Panics

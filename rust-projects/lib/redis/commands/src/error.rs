@@ -14,7 +14,7 @@ pub enum Error {
     OverBudget(String),
     /// A request needs more memory than these bytes, which are all that the server has free.
     #[error(
-        "the request needs more than the {} MiB of memory that are free; nothing was done. {SMALLER_STEPS}", .0 >> 20
+        "the request needs more than the {} MiB of memory that are free within --max-memory; nothing was done. {SMALLER_STEPS}", .0 >> 20
     )]
     TooLittleMemory(u64),
     /// A script or a transaction has exceeded [`crate::ScriptLimits::time`].
@@ -141,6 +141,12 @@ impl Error {
             _ => None,
         }
     }
+}
+
+/// Returns true if `reply` rejects a request because of the memory or the changes that it needs.
+pub fn is_too_large(reply: &Reply) -> bool {
+    let starts = ["ERR the request needs more", "ERR the request would write"];
+    matches!(reply, Reply::Error(text) if starts.iter().any(|start| text.starts_with(start)))
 }
 
 /// Reasons why a command ends early: an error reply, or a failure of the engine.

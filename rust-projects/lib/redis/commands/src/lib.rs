@@ -59,7 +59,9 @@ pub use context::local::{Host, LocalState};
 pub use context::request_memory::RequestMemory;
 pub use context::staged::StagedChanges;
 pub use context::{Context, ScriptLimits, Scripts, eviction, lookups, messages};
-pub use error::{Error, NOT_AN_INTEGER, OUT_OF_MEMORY, Result, SMALLER_STEPS, SYNTAX};
+pub use error::{
+    Error, NOT_AN_INTEGER, OUT_OF_MEMORY, Result, SMALLER_STEPS, SYNTAX, is_too_large,
+};
 pub use families::serialised::{Pair, stored_pairs};
 pub use families::stored_settings;
 pub use keyspace::Database;

@@ -52,6 +52,7 @@ mod blocking;
 mod clients;
 mod config;
 mod connection;
+mod consumers;
 mod coordination;
 mod drain;
 mod handler;

@@ -21,7 +21,7 @@ use storage::MemoryEngine;
 
 use crate::blocking::Blocked;
 use crate::session::Admitted;
-use crate::{Backend, Client, Executed, Memory, Session};
+use crate::{Backend, Client, Executed, Memory, Session, consumers};
 
 /// Maximum number of commands without a reply.
 const MAX_STEPS: usize = 1024;
@@ -327,6 +327,7 @@ impl<B: Backend> Pipeline<B> {
             self.has_barrier = true;
             self.client.begin_user_change();
         }
+        self.has_barrier |= consumers::deleted_by(&request).is_some();
 
         self.session.configure(&mut request);
         self.requests.push(request);
@@ -378,13 +379,16 @@ impl<B: Backend> Pipeline<B> {
         self.plan(Request::watch(self.session.database(), keys))
     }
 
-    /// Applies the result of WATCH, EXEC or ACL to the connections, and completes the reply.
+    /// Completes the reply of a barrier. Applies the result of WATCH, EXEC or ACL to the
+    /// connections.
     async fn finish(&mut self, request: &Request, reply: &mut Reply) {
         if request.changes_users() {
             self.client
                 .finish_user_change(reply, &mut self.backend)
                 .await;
         }
+        consumers::finish_deletion(request, self.session.database(), reply, &mut self.backend)
+            .await;
 
         if let Some(watches) = request.watches(reply) {
             self.add_watches(watches);

@@ -43,6 +43,11 @@ fn normalize_item(request: &Request, item: &mut Reply) {
                 *item = Reply::bulk((score + 0.0).to_string());
             }
         }
+        Reply::Map(pairs) if request.has("any-lag") => pairs.retain(|(name, _)| !is_lag(name)),
+        Reply::Array(items) if request.has("any-lag") => {
+            // These fields are the last ones of a group.
+            items.truncate(items.iter().position(is_lag).unwrap_or(items.len()));
+        }
         Reply::Map(pairs) if request.has("unordered-pairs") => {
             pairs.sort_by_cached_key(|(name, _)| encode(name));
         }
@@ -55,6 +60,10 @@ fn normalize_item(request: &Request, item: &mut Reply) {
         }
         _ => {}
     }
+}
+
+fn is_lag(name: &Reply) -> bool {
+    matches!(name, Reply::Bulk(name) if name == "entries-read" || name == "lag")
 }
 
 /// Calls `change` for all items in `reply`, and then for `reply`.

@@ -266,6 +266,11 @@ fn new_name_fits(args: &[Bytes]) -> bool {
     matches!(args, [_, old, new] if new.len() <= old.len())
 }
 
+/// Returns true for the subcommands of XGROUP that add no record.
+fn creates_nothing(args: &[Bytes]) -> bool {
+    contains_any(&args[1..2], &["DELCONSUMER", "DESTROY", "SETID"])
+}
+
 fn is_kill(args: &[Bytes]) -> bool {
     matches!(args, [_, subcommand] if subcommand.eq_ignore_ascii_case(b"KILL"))
 }
@@ -674,6 +679,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .with(FREES_SPACE)
         .access(KeyAccess::Write),
     write("XGROUP", -2, NO_KEYS, streams::xgroup)
+        .with_if(FREES_SPACE, creates_nothing)
         .with_subcommands()
         .access(KeyAccess::Write),
     read("XINFO", -2, NO_KEYS, streams::xinfo).with_subcommands(),
@@ -898,7 +904,7 @@ impl<'a> Command<'a> {
 
     /// Returns true for the writes that are refused above the memory limit.
     pub fn adds_data(&self) -> bool {
-        self.spec.may_add_data() && !self.has(ALLOW_OOM)
+        self.spec.may_add_data() && !self.has(ALLOW_OOM | FREES_SPACE)
     }
 
     /// Returns how long this call waits if it finds nothing; `None` if it does not wait.
@@ -1015,7 +1021,7 @@ pub fn execute(command: &Command<'_>, context: &Context<'_>, batch: &mut Batch) 
     let result = (command.spec.run)(command.args, context, batch);
     if result.is_err() {
         batch.truncate(before);
-    } else if command.spec.flags & FREES_SPACE != 0 && batch.len() > before {
+    } else if batch.len() > before && command.has(FREES_SPACE) {
         batch.set_frees_space(true);
     }
     into_reply(result)

@@ -6,7 +6,7 @@ use std::ops::Bound;
 
 use bytes::{Buf, Bytes};
 use resp::Reply;
-use storage::{Batch, Direction, KeyRange, Op};
+use storage::{Batch, Direction, KeyRange, Op, RangeSet};
 
 use super::{Stored, visits};
 use crate::context::events::Class;
@@ -23,6 +23,8 @@ use crate::{Context, Error, Result};
 const MAX_INLINE_BYTES: usize = 1 << 10;
 /// Number of consecutive records from which one deletion of their range replaces single deletions.
 const MIN_RANGE_RECORDS: usize = 16;
+/// Maximum number of keys that the deletion of a longer run of records loads at a time.
+pub(super) const MAX_RUN_RECORDS: usize = 8192;
 /// Number of deleted records from which it can be cheaper to copy the others.
 pub(super) const MIN_ABANDONED_RECORDS: u64 = 1000;
 /// Number of changes from which merging them with the earlier ones is faster than inserting each.
@@ -55,7 +57,7 @@ pub(crate) struct Collection<'a> {
     /// The last value of each changed record; `None` for a deletion.
     changes: BTreeMap<Bytes, Option<Bytes>>,
     /// Ranges of keys whose stored records are deleted. `changes` apply after these deletions.
-    deleted_ranges: Vec<KeyRange>,
+    deleted_ranges: RangeSet,
     /// Number of records that were deleted, singly or in ranges.
     deleted_records: u64,
     /// The fields of a small hash, set or sorted set, which then has no records.
@@ -134,7 +136,7 @@ impl<'a> Collection<'a> {
             expires_at_ms: None,
             large: None,
             changes: BTreeMap::new(),
-            deleted_ranges: Vec::new(),
+            deleted_ranges: RangeSet::default(),
             deleted_records: 0,
             packed: kind.can_be_packed().then(Packed::default),
             replaces: true,
@@ -418,7 +420,23 @@ impl<'a> Collection<'a> {
         // Changes apply after the deleted ranges, so an earlier change would bring its record back.
         let bounds = (range.start.clone(), range.end.clone());
         self.changes.extract_if(bounds, |_, _| true).for_each(drop);
-        self.deleted_ranges.push(range);
+        self.deleted_ranges.insert(&range);
+    }
+
+    /// Deletes all records in `range`. Unlike [`Collection::delete_run`], it needs no list of them.
+    pub(super) fn delete_range(&mut self, mut range: KeyRange) -> Result<()> {
+        let has_long_runs = |large: Large| large.usage.keys > MAX_RUN_RECORDS as u64;
+        while self.large.is_some_and(has_long_runs)
+            && let Some(next) =
+                try_nth(self.scan_keys(&range, Direction::Forward), MAX_RUN_RECORDS)?
+        {
+            let [run, rest] = range.split_at(&next);
+            self.delete_run(&self.value_lens(&run)?);
+            range = rest;
+        }
+
+        self.delete_run(&self.value_lens(&range)?);
+        Ok(())
     }
 
     /// Adds or replaces a record, without reading the old one. Returns true if it is new.
@@ -554,13 +572,12 @@ impl<'a> Collection<'a> {
     /// Returns false if this command has changed no record in `range`, and has none in memory.
     fn has_changes_in(&self, range: &KeyRange) -> bool {
         let first_change = || within(&self.changes, range, Direction::Forward).next();
-        let overlaps = |deleted: &KeyRange| !precedes(deleted, range) && !precedes(range, deleted);
-        self.deleted_ranges.iter().any(overlaps)
+        self.deleted_ranges.overlaps(range)
             || (!self.changes.is_empty() && first_change().is_some())
     }
 
     fn is_in_deleted_range(&self, key: &[u8]) -> bool {
-        self.deleted_ranges.iter().any(|range| range.contains(key))
+        self.deleted_ranges.contains(key)
     }
 
     /// Returns true if so few records are left that a copy of them is smaller than the deletions of
@@ -581,9 +598,17 @@ impl<'a> Collection<'a> {
 
     /// Moves the records to a new place. The old ones are then removed in the background.
     pub(crate) fn abandon_stored_records(&mut self) -> Result<()> {
-        let kept = self.scan(&KeyRange::all(), Direction::Forward);
+        // A scan of all records would also read the values in the deleted ranges.
+        let forward = Direction::Forward;
+        let remaining = self
+            .deleted_ranges
+            .cut_from(&KeyRange::all(), forward, usize::MAX);
+        let kept = remaining.iter().flat_map(|range| self.scan(range, forward));
         let kept = kept.map(|record| record.map(|(key, value)| (key, Some(value))));
-        let kept = kept.collect::<Result<_>>()?;
+        let mut kept: BTreeMap<_, _> = kept.collect::<Result<_>>()?;
+
+        // A deleted range may have new records.
+        kept.extend(self.changes.extract_if(.., |_, value| value.is_some()));
         self.start_over(kept);
         Ok(())
     }
@@ -592,7 +617,7 @@ impl<'a> Collection<'a> {
     fn start_over(&mut self, records: BTreeMap<Bytes, Option<Bytes>>) {
         self.large = None;
         self.changes = records;
-        self.deleted_ranges.clear();
+        self.deleted_ranges = RangeSet::default();
         self.replaces = true;
         self.is_changed = true;
     }
@@ -623,8 +648,8 @@ impl<'a> Collection<'a> {
         };
 
         batch.reserve(changes.len());
-        for range in &self.deleted_ranges {
-            if let Some(range) = self.engine_range(range) {
+        for range in self.deleted_ranges.ranges() {
+            if let Some(range) = self.engine_range(&range) {
                 batch.push(Op::DeleteRange { range });
             }
         }
@@ -722,15 +747,6 @@ pub(super) fn try_nth<T>(mut items: Stored<'_, T>, skipped: usize) -> Result<Opt
         item?;
     }
     items.next().transpose()
-}
-
-/// Returns true if `first` certainly ends before `second` begins.
-fn precedes(first: &KeyRange, second: &KeyRange) -> bool {
-    use Bound::{Excluded, Included};
-    match (&first.end, &second.start) {
-        (Included(end) | Excluded(end), Included(start) | Excluded(start)) => end < start,
-        _ => false,
-    }
 }
 
 /// Returns the key of a record that a scan of the engine has found, and counts the visit.

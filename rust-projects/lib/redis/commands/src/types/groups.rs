@@ -176,27 +176,21 @@ impl Stream<'_> {
     /// Removes a group with its consumers and its pending entries.
     pub(crate) fn remove_group(&mut self, group: &Group) -> Result<()> {
         for tag in [GROUP, CONSUMER, OWNER, PENDING] {
-            let records = self
-                .collection
-                .value_lens(&KeyRange::prefix(&group.key(tag)))?;
-            self.collection.delete_run(&records);
+            self.collection
+                .delete_range(KeyRange::prefix(&group.key(tag)))?;
         }
         Ok(())
-    }
-
-    /// Removes the owner records in `keys`, and returns their ids.
-    fn remove_owners(&mut self, keys: &KeyRange) -> Result<Vec<Id>> {
-        let records = self.collection.value_lens(keys)?;
-        self.collection.delete_run(&records);
-        records.iter().map(|(key, _)| self.id_in(key)).collect()
     }
 
     /// Moves `group` past `ids`, which must be its next entries.
     pub(crate) fn advance(&self, group: &mut Group, ids: &[Id]) -> Result<()> {
         let max_deleted = self.max_deleted_id()?;
         for &id in ids {
+            // The count also includes the entries that a trim or XDEL has removed before `id`.
+            let is_next =
+                group.last_id >= self.first_id() && !self.has_gap_from(group.last_id, max_deleted);
             group.entries_read = match group.entries_read {
-                Some(read) if !self.has_gap_from(id, max_deleted) => Some(read.saturating_add(1)),
+                Some(read) if is_next => Some(read.saturating_add(1)),
                 _ => self.added_up_to(id, max_deleted),
             };
             group.last_id = id;
@@ -215,9 +209,9 @@ impl Stream<'_> {
         Ok(read.map(|read| added.wrapping_sub(read).cast_signed()))
     }
 
-    /// Returns true if an entry from `id` on was deleted, and an older entry still exists.
+    /// Returns true if XDEL has deleted an entry from `id` on, and the stream is not empty.
     fn has_gap_from(&self, id: Id, max_deleted: Id) -> bool {
-        self.len() > 0 && max_deleted >= id.max(self.first_id())
+        self.len() > 0 && max_deleted != Id::MIN && max_deleted >= id
     }
 
     /// Returns how many entries were added up to `id`. This is known only at the ends.
@@ -228,8 +222,9 @@ impl Stream<'_> {
         if added == 0 || id == last || (self.len() == 0 && id < last) {
             return Some(added);
         }
-        // If no entry was deleted after the first one, all missing entries came before it.
-        let is_known = id <= first && max_deleted < first;
+        // If no entry was deleted after the first one, all missing entries came before it. As in
+        // Valkey, a group that has begun to read must also be past the last deletion.
+        let is_known = id <= first && max_deleted < first && (id == Id::MIN || id >= max_deleted);
         is_known.then(|| added.saturating_sub(self.len()) + u64::from(id == first))
     }
 
@@ -264,9 +259,33 @@ impl Stream<'_> {
     }
 
     /// Removes a consumer and its pending entries. Returns their number.
-    pub(crate) fn remove_consumer(&mut self, group: &mut Group, name: &[u8]) -> Result<usize> {
-        let owned =
-            self.remove_owners(&group.pending_keys(&group.consumer_key(OWNER, name), Id::ALL))?;
+    pub(crate) fn remove_consumer(&mut self, group: &mut Group, name: &[u8]) -> Result<u64> {
+        let Some(consumer) = self.consumer(group, name)? else {
+            return Ok(0);
+        };
+
+        let owner_keys = group.pending_keys(&group.consumer_key(OWNER, name), Id::ALL);
+        if consumer.pending == group.pending {
+            let keys = group.pending_keys(&group.key(PENDING), Id::ALL);
+            self.collection.delete_range(keys)?;
+            self.collection.delete_range(owner_keys)?;
+            group.first_pending = Id::MIN;
+        } else {
+            self.remove_owned(group, &owner_keys)?;
+        }
+
+        self.collection.remove(group.consumer_key(CONSUMER, name))?;
+        group.consumers = group.consumers.saturating_sub(1);
+        group.pending = group.pending.saturating_sub(consumer.pending);
+        Ok(consumer.pending)
+    }
+
+    /// Removes the owner records in `keys` and their pending entries. The entries of other
+    /// consumers may lie between those, so each needs its own deletion.
+    fn remove_owned(&mut self, group: &mut Group, keys: &KeyRange) -> Result<()> {
+        let owners = self.collection.value_lens(keys)?;
+        self.collection.delete_run(&owners);
+        let owned: Vec<_> = Result::from_iter(owners.into_iter().map(|(key, _)| self.id_in(&key)))?;
         self.prefetch_pending(group, &owned);
 
         let mut records = Vec::with_capacity(owned.len());
@@ -276,12 +295,8 @@ impl Stream<'_> {
             records.push((key, len.ok_or_else(|| self.collection.damaged())?));
         }
         self.collection.delete_all(records.into_iter());
-        group.pending = group.pending.saturating_sub(owned.len() as u64);
         group.has_lost_first |= owned.first() == Some(&group.first_pending);
-
-        let existed = self.collection.remove(group.consumer_key(CONSUMER, name))?;
-        group.consumers = group.consumers.saturating_sub(existed.into());
-        Ok(owned.len())
+        Ok(())
     }
 
     pub(crate) fn get_pending(&self, group: &Group, id: Id) -> Result<Option<PendingEntry>> {

@@ -22,6 +22,7 @@ use std::ops::{Bound, RangeInclusive};
 use bytes::{Buf, Bytes};
 use storage::{Direction, KeyRange};
 
+use super::collection::MAX_RUN_RECORDS;
 use super::page::{PAGE_BYTES, Page};
 use super::{Collection, End, Stored};
 use crate::Result;
@@ -187,14 +188,19 @@ pub(super) fn push(collection: &mut Collection<'_>, end: End, elements: &Page) -
 
 /// Removes `count` elements at `end`. Reads only the page that is partly removed, if there is one.
 pub(super) fn discard(collection: &mut Collection<'_>, end: End, mut count: u64) -> Result<()> {
-    if count == 0 {
-        return Ok(());
+    while count > 0 {
+        count = discard_run(collection, end, count)?;
     }
+    Ok(())
+}
 
+/// Works like [`discard`], but stops after [`MAX_RUN_RECORDS`] pages. Returns the number of
+/// elements that are still to remove.
+fn discard_run(collection: &mut Collection<'_>, end: End, mut count: u64) -> Result<u64> {
     let mut whole = Vec::new();
     let mut partial = None;
     let mut pages = all(collection, end);
-    while count > 0 && partial.is_none() {
+    while count > 0 && partial.is_none() && whole.len() < MAX_RUN_RECORDS {
         let page = pages.next().ok_or_else(|| collection.damaged())??;
         if page.len <= count {
             count -= page.len;
@@ -220,8 +226,11 @@ pub(super) fn discard(collection: &mut Collection<'_>, end: End, mut count: u64)
             write(collection, end.place(), outermost)?;
         }
         rewrite(collection, id, rest)?;
+        count = 0;
     }
-    find_inner_ends(collection)
+
+    find_inner_ends(collection)?;
+    Ok(count)
 }
 
 /// Replaces the page `old` by `elements`, which may be none, or too many for one page.

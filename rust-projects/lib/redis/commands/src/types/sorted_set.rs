@@ -23,6 +23,8 @@ const SCORE_END: usize = INDEX.len() + size_of::<f64>();
 const SIGN_BIT: u64 = 1 << 63;
 /// A set is built again if a command removes this many times as many members as it keeps.
 const REBUILD_RATIO: u64 = 16;
+/// Number of members from which a full store may lack the memory for a list of their keys.
+const LARGE_SET_LEN: u64 = 1 << 15;
 
 /// A member and its score, which is never NaN.
 #[derive(Debug, Clone, PartialEq)]
@@ -350,7 +352,17 @@ impl<'a> SortedSet<'a> {
             return Ok(count);
         }
 
-        let mut records = self.index_records(&index_range(self.records(), cuts)?)?;
+        let keys = index_range(self.records(), cuts)?;
+        if self.len() >= LARGE_SET_LEN && !cuts.start.is_long() && !cuts.end.is_long() {
+            let count = self
+                .rank(&cuts.end)?
+                .saturating_sub(self.rank(&cuts.start)?);
+            if self.rebuild_without(&keys, count)? {
+                return Ok(count);
+            }
+        }
+
+        let mut records = self.index_records(&keys)?;
         let mut outside = Vec::new();
         for cut in [&cuts.start, &cuts.end]
             .into_iter()
@@ -406,9 +418,14 @@ impl<'a> SortedSet<'a> {
             return Ok(());
         }
 
-        if let Some(kept) = self.few_entries_around(&records, layout)? {
-            self.members.collection.clear();
-            return self.insert_all(kept.iter().map(|entry| (&entry.member[..], entry.score)));
+        if let ([(first, _), .., (last, _)], Layout::Consecutive) = (&records[..], layout) {
+            let keys = KeyRange {
+                start: Bound::Included(first.clone()),
+                end: Bound::Included(last.clone()),
+            };
+            if self.rebuild_without(&keys, records.len() as u64)? {
+                return Ok(());
+            }
         }
 
         let mut members = Vec::with_capacity(records.len());
@@ -446,24 +463,19 @@ impl<'a> SortedSet<'a> {
         )
     }
 
-    /// Returns the entries before and after `records` if they are so few and so short that adding
-    /// them to a new set is cheaper than removing the others.
-    fn few_entries_around(
-        &self,
-        records: &[(Bytes, usize)],
-        layout: Layout,
-    ) -> Result<Option<Vec<Entry>>> {
-        let ([(first, _), .., (last, _)], Layout::Consecutive) = (records, layout) else {
-            return Ok(None);
-        };
-        let removed = records.len() as u64;
-        if removed < MIN_ABANDONED_RECORDS.max(REBUILD_RATIO * self.len().saturating_sub(removed)) {
-            return Ok(None);
+    /// Removes the `count` entries whose index keys are in `keys` by adding the others to a new
+    /// set, if those are so few and so short that this is cheaper. Returns false otherwise.
+    fn rebuild_without(&mut self, keys: &KeyRange, count: u64) -> Result<bool> {
+        if count < MIN_ABANDONED_RECORDS.max(REBUILD_RATIO * self.len().saturating_sub(count)) {
+            return Ok(false);
         }
 
-        let before = KeyRange::half_open(INDEX, first.clone());
+        let before = KeyRange {
+            end: beside(&keys.start),
+            ..KeyRange::prefix(INDEX)
+        };
         let after = KeyRange {
-            start: Bound::Excluded(last.clone()),
+            start: beside(&keys.end),
             ..KeyRange::prefix(INDEX)
         };
         let mut kept = Vec::new();
@@ -471,12 +483,15 @@ impl<'a> SortedSet<'a> {
             for key in self.records().scan_keys(&range, Direction::Forward) {
                 let key = key?;
                 if group_in(&key).is_some() {
-                    return Ok(None);
+                    return Ok(false);
                 }
                 kept.push(self.decode(key)?);
             }
         }
-        Ok(Some(kept))
+
+        self.members.collection.clear();
+        self.insert_all(kept.iter().map(|entry| (&entry.member[..], entry.score)))?;
+        Ok(true)
     }
 
     /// Searches the whole index for the score of `member`, whose record in the table is damaged.
@@ -741,6 +756,15 @@ impl<'a> SortedSet<'a> {
             key
         };
         Ok(Entry { member, score })
+    }
+}
+
+/// Returns the bound of the keys that lie outside of a range with this `bound`.
+fn beside(bound: &Bound<Bytes>) -> Bound<Bytes> {
+    match bound.clone() {
+        Bound::Included(key) => Bound::Excluded(key),
+        Bound::Excluded(key) => Bound::Included(key),
+        Bound::Unbounded => unreachable!("a range of the score index has two bounds"),
     }
 }
 

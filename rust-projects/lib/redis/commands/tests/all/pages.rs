@@ -246,3 +246,17 @@ fn trim_that_exceeds_a_batch_copies_what_is_left() {
     assert!(record_count(store) < 20);
     assert!(store.call("LRANGE l 0 -1") == array(&jobs[1990..]));
 }
+
+#[test]
+fn trim_removes_thousands_of_pages_at_both_ends() {
+    // Each element fills a page.
+    let element = |index: usize| format!("{index:01100}");
+    let mut store = Store::new();
+    let command = ["RPUSH".to_owned(), "l".to_owned()].into_iter();
+    store.run(&Vec::from_iter(command.chain((0..18_000).map(element))));
+
+    assert_eq!(store.call("LTRIM l 8500 9499"), Reply::OK);
+    let kept = (8500..9500).map(|index| Reply::bulk(element(index)));
+    assert!(store.call("LRANGE l 0 -1") == Reply::Array(kept.collect()));
+    assert_eq!(store.call("LINDEX l 700"), Reply::bulk(element(9200)));
+}

@@ -154,3 +154,39 @@ fn only_idle_entries_are_claimed() {
     );
     assert_eq!(reply_text(store, "XINFO CONSUMERS s g"), "a 0 30 b 2 0");
 }
+
+#[test]
+fn lag_is_zero_once_a_group_has_passed_removed_entries() {
+    // Each removal is followed by `entries-read` and `lag` after one more entry, as in Valkey 9.1.
+    for (removal, expected) in [
+        ("XTRIM s MAXLEN 2", [Some(5), Some(1)]),
+        ("XDEL s 2", [None, None]),
+    ] {
+        let store = &mut store_with_stream(6);
+        let counts_after_reading = |store: &mut Store, count| {
+            store.call(&format!("XREADGROUP GROUP g a COUNT {count} STREAMS s >"));
+            let Reply::Array(groups) = store.call("XINFO GROUPS s") else {
+                panic!("the stream exists");
+            };
+            let [Reply::Map(fields)] = &groups[..] else {
+                panic!("{groups:?}");
+            };
+            let field = |name| {
+                fields
+                    .iter()
+                    .find(|it| it.0 == Reply::bulk(name))
+                    .unwrap()
+                    .1
+                    .clone()
+            };
+            ["entries-read", "lag"].map(field)
+        };
+        let replies =
+            |counts: [Option<i64>; 2]| counts.map(|it| it.map_or(Reply::Null, Reply::Integer));
+
+        assert_eq!(counts_after_reading(store, 1), replies([Some(1), Some(5)]));
+        store.call(removal);
+        assert_eq!(counts_after_reading(store, 1), replies(expected));
+        assert_eq!(counts_after_reading(store, 9), replies([Some(6), Some(0)]));
+    }
+}

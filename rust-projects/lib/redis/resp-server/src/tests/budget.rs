@@ -7,7 +7,7 @@ use commands::eviction::{MemoryLimit, Policy};
 use executor::Budget;
 use resp::Reply;
 
-use super::support::{Client, Store, assert_error};
+use super::support::{Client, Store, assert_error, words};
 
 /// A clock that advances by two seconds each time it is read.
 fn fast_clock() -> Duration {
@@ -86,6 +86,34 @@ fn script_that_exceeds_any_size_limit_names_a_way_to_delete() {
         let script = "EVAL redis.call('rpush','done',redis.call('lrange','jobs',0,-1)[1]) 0";
         assert_error(&client.send(script), "DEL and FLUSHDB");
     }
+}
+
+#[test]
+fn consumer_too_large_for_a_request_is_deleted_in_batches() {
+    let mut client = Client::new(&Store::new(), 1);
+    client.send("SELECT 1; XGROUP CREATE s g 0 MKSTREAM");
+    let deliver = "for id = 1, 9000 do
+        redis.call('xadd', 's', id, 'job', id)
+        redis.call('xreadgroup', 'group', 'g', id % 2 == 0 and 'even' or 'odd', 'streams', 's', '>')
+    end";
+    client.call(vec!["EVAL".into(), deliver.into(), "0".into()]);
+    client.budget().limits.batch_bytes = 150_000;
+
+    // A transaction stays atomic.
+    assert_error(
+        &client.send("MULTI; XGROUP DELCONSUMER s g even; EXEC"),
+        "nothing was done",
+    );
+
+    let commands = [
+        "XGROUP DELCONSUMER s g even",
+        "XACK s g 8999 9000",
+        "XGROUP DELCONSUMER s g odd",
+    ];
+    let replies = client.pipeline(commands.map(words).into());
+    let replies = Vec::from_iter(replies.into_iter().map(|(reply, _)| reply));
+    assert_eq!(replies, [4500, 1, 4499].map(Reply::Integer));
+    assert_eq!(client.send("XINFO CONSUMERS s g"), Reply::Array(Vec::new()));
 }
 
 #[test]
@@ -175,6 +203,14 @@ fn queue_drains_and_settings_change_far_above_the_ceiling() {
             assert!(matches!(client.send(pop), Reply::Bulk(_)), "{pop}");
         }
     }
+    for (request, expected) in [
+        ("XGROUP SETID events group $", Reply::OK),
+        ("XGROUP DELCONSUMER events group worker", Reply::Integer(0)),
+        ("XGROUP DESTROY events group", Reply::Integer(1)),
+    ] {
+        assert_eq!(client.send(request), expected);
+    }
+    assert_error(&client.send("XGROUP CREATE events group 0"), "OOM");
     assert_eq!(client.send("EVAL return(2) 0"), Reply::Integer(2));
     assert_eq!(client.send("ACL SETUSER operator on"), Reply::OK);
 }
