@@ -439,6 +439,15 @@ pub enum SyncPolicy {
     Never,
 }
 
+/// An engine's request to hold back new writes, until its background work has caught up.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct WriteStall {
+    /// Time after which the caller should ask again.
+    pub delay: Duration,
+    /// True if the engine has no memory to spare, so that even replicated writes must wait.
+    pub is_urgent: bool,
+}
+
 /// Engines that can apply a batch without waiting for the disk: batches are applied immediately, in
 /// order, and acknowledged later in groups.
 pub trait Durability: Engine {
@@ -452,6 +461,12 @@ pub trait Durability: Engine {
     /// # Errors
     /// As [`Engine::write`]. After [`Error::Io`](crate::Error::Io), the batch had no effect.
     fn submit(&self, batch: &Batch) -> Result<Seq>;
+
+    /// Returns the current write stall. [`Durability::submit`] does not wait for its end, because
+    /// the caller may hold a lock that readers need. The caller must hold back new writes instead.
+    fn write_stall(&self) -> Option<WriteStall> {
+        None
+    }
 
     /// Returns a reader that sees all applied batches, durable or not. The caller must not send a
     /// result to a client until [`Durability::acknowledged`] has reached the position at which

@@ -82,7 +82,7 @@ pub mod strings;
 pub use batch::{Batch, Op};
 pub use engine::{
     Checkpoint, Durability, Engine, Entries, Keys, Limits, Reader, Seq, Snapshots, SyncPolicy,
-    Usage,
+    Usage, WriteStall,
 };
 pub use error::{DamagedValue, Error, Result};
 pub use flatten::flatten;

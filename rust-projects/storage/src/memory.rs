@@ -34,7 +34,7 @@ use parking_lot::RwLock;
 
 use crate::{
     Batch, Direction, Durability, Engine, EngineKind, Entries, KeyRange, Limits, Op, Reader,
-    Result, Seq, Snapshots, SyncPolicy,
+    Result, Seq, Snapshots, SyncPolicy, WriteStall,
 };
 
 type Map = BTreeMap<Bytes, Bytes>;
@@ -43,6 +43,7 @@ type Map = BTreeMap<Bytes, Bytes>;
 struct State {
     map: Arc<Map>,
     applied: Seq,
+    write_stall: Option<WriteStall>,
 }
 
 /// Does not print the data, which may be secret.
@@ -71,6 +72,11 @@ impl MemoryEngine {
             state: RwLock::default(),
             limits,
         }
+    }
+
+    /// Begins or ends a write stall, for tests of the engine's callers.
+    pub fn set_write_stall(&self, stall: Option<WriteStall>) {
+        self.state.write().write_stall = stall;
     }
 
     fn view(&self) -> View {
@@ -210,6 +216,10 @@ impl Durability for MemoryEngine {
             state.applied += 1;
         }
         Ok(state.applied)
+    }
+
+    fn write_stall(&self) -> Option<WriteStall> {
+        self.state.read().write_stall
     }
 
     fn latest(&self) -> &dyn Reader {

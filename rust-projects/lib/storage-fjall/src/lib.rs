@@ -57,8 +57,8 @@ use storage::file::{DirLock, FileSystem, RealFs};
 use storage::flush::{Backend, Flusher, check_space};
 use storage::{
     Batch, Checkpoint, Direction, Durability, Engine, EngineKind, Entries, Error, Identity,
-    KeyRange, Keys, Limits, Op, Owner, Reader, Result, Seq, Snapshots, SyncPolicy, flatten, pool,
-    successor,
+    KeyRange, Keys, Limits, Op, Owner, Reader, Result, Seq, Snapshots, SyncPolicy, WriteStall,
+    flatten, pool, successor,
 };
 
 use crate::files::FILES;
@@ -528,6 +528,13 @@ impl Durability for FjallEngine {
         self.flusher.apply(|| {
             store.make_room()?;
             store.apply(batch, &View::latest(store))
+        })
+    }
+
+    fn write_stall(&self) -> Option<WriteStall> {
+        self.latest.store.is_flush_behind().then_some(WriteStall {
+            delay: STALL_INTERVAL,
+            is_urgent: false,
         })
     }
 

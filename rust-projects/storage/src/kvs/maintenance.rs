@@ -301,6 +301,14 @@ mod tests {
         let began = Instant::now();
         engine.put(&keys[0], b"").unwrap();
         assert!(began.elapsed() >= Duration::from_micros(50_000));
+
+        // The caller of `submit` learns of the stall, unless that has passed already.
+        let began = Instant::now();
+        engine
+            .submit(crate::Batch::new().put(vec![10; 50_000], ""))
+            .unwrap();
+        let is_urgent = engine.write_stall().map(|stall| stall.is_urgent);
+        assert!(is_urgent == Some(false) || began.elapsed() >= Duration::from_micros(50_000));
     }
 
     #[test]

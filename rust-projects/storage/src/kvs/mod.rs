@@ -121,7 +121,7 @@ use self::write::CommitMode;
 use crate::file::{DirLock, FileSystem};
 use crate::{
     Batch, Checkpoint, Direction, Durability, Engine, EngineKind, Entries, Error, Identity,
-    KeyRange, Keys, Limits, Reader, Result, Seq, Snapshots, SyncPolicy, Usage,
+    KeyRange, Keys, Limits, Reader, Result, Seq, Snapshots, SyncPolicy, Usage, WriteStall,
 };
 
 /// A handle to an open log engine. Clones share the engine; dropping the last handle closes the
@@ -368,6 +368,7 @@ fn shared_state(
             cleared_keys: 0,
             key_memory: recovered.key_memory,
             repacking: Repacking::default(),
+            stall_end: None,
             spare: Vec::new(),
         }),
         committer: Mutex::default(),
@@ -559,6 +560,10 @@ impl Durability for LogEngine {
             return Ok(self.shared.applied());
         }
         self.shared.submit(WriteInput::Batch(batch))
+    }
+
+    fn write_stall(&self) -> Option<WriteStall> {
+        self.shared.write_stall()
     }
 
     fn latest(&self) -> &dyn Reader {

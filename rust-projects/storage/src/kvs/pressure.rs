@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 
 use super::index::Repacked;
 use super::shared::{EngineInner, KeyMemory, Writer};
+use crate::WriteStall;
 use crate::pool::{Part, Pressure};
 
 /// The writer visits one more middle node for this many changed keys. Repacking a node frees more
@@ -29,7 +30,7 @@ const MIN_PASS_PAUSE: Duration = Duration::from_secs(1);
 /// Memory of deleted keys, in segments, up to which no write stalls. The active segment, which
 /// compaction does not touch, can account for nearly as much.
 const DELETED_SEGMENTS: u64 = 4;
-/// Maximum time for which one write waits for compaction.
+/// Maximum time from a write to the end of its stall.
 const MAX_STALL: Duration = Duration::from_secs(3);
 /// Interval at which a waiting write checks the progress of compaction.
 const STALL_STEP: Duration = Duration::from_millis(10);
@@ -143,25 +144,47 @@ impl EngineInner {
         self.is_index_too_large() && memory.deleted > self.room_for_deleted_keys(memory)
     }
 
-    /// Delays a write while compaction is behind, because clients can create and delete keys faster
-    /// than compaction removes them from the index.
+    /// Makes the next writes wait for one that sets `key_bytes` of keys while compaction is behind.
+    /// Clients can create and delete keys faster than compaction removes them from the index.
     ///
     /// The delay is bounded, because a snapshot can keep compaction from removing any key. It grows
-    /// with the pressure, from 1 to 26 µs for each of the write's `key_bytes`.
+    /// with the pressure, from 1 to 26 µs for each byte.
     #[cold]
-    pub(super) fn stall(&self, key_bytes: u64) {
+    pub(super) fn extend_stall(&self, writer: &mut Writer, key_bytes: u64) {
         let percent = match self.options.memory.pressure() {
             Pressure::Low | Pressure::High => 0,
             Pressure::Over(percent) => percent,
             Pressure::Exhausted => 100,
         };
         let delay = Duration::from_micros(key_bytes * (1 + percent / 4));
-        let deadline = Instant::now() + delay.min(MAX_STALL);
 
-        let is_behind = || self.is_compaction_behind(self.writer.lock().key_memory);
-        while is_behind() && Instant::now() < deadline {
-            let remaining = deadline.saturating_duration_since(Instant::now());
-            std::thread::sleep(remaining.min(STALL_STEP));
+        let now = Instant::now();
+        let end = writer.stall_end.map_or(now, |end| end.max(now)) + delay;
+        writer.stall_end = Some(end.min(now + MAX_STALL));
+    }
+
+    /// Returns the current stall. It ends early if compaction catches up.
+    #[inline]
+    pub(super) fn write_stall(&self) -> Option<WriteStall> {
+        if !self.is_index_too_large() {
+            return None;
+        }
+
+        let writer = self.writer.lock();
+        let remaining = writer.stall_end?.checked_duration_since(Instant::now())?;
+        self.is_compaction_behind(writer.key_memory)
+            .then(|| WriteStall {
+                delay: remaining.min(STALL_STEP),
+                is_urgent: self.options.memory.pressure() == Pressure::Exhausted,
+            })
+    }
+
+    /// Sleeps until the stall ends, but at most for [`MAX_STALL`]: other writers may extend it.
+    pub(super) fn wait_for_compaction(&self) {
+        let mut waited = Duration::ZERO;
+        while let Some(stall) = self.write_stall().filter(|_| waited < MAX_STALL) {
+            std::thread::sleep(stall.delay);
+            waited += stall.delay;
         }
     }
 }

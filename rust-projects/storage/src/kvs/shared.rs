@@ -118,6 +118,8 @@ pub(super) struct Writer {
     pub(super) cleared_keys: u64,
     pub(super) key_memory: KeyMemory,
     pub(super) repacking: Repacking,
+    /// The time until which new writes wait, if compaction is still behind.
+    pub(super) stall_end: Option<Instant>,
     /// The memory of a large frame that was written, for reuse by the next frame.
     pub(super) spare: Vec<u8>,
 }

@@ -68,18 +68,10 @@ impl EngineInner {
         }
 
         let max_len = work.frame_bound();
-        let mut may_stall = self.options.background;
         loop {
             // Check under the lock, because `finish` may have closed the log during the wait.
             let mut writer = self.writer.lock();
             self.check_poison()?;
-
-            if may_stall && self.is_compaction_behind(writer.key_memory) {
-                drop(writer);
-                self.stall(work.put_key_bytes());
-                may_stall = false;
-                continue;
-            }
 
             // Allocate space for the frame and a footer first: an applied batch cannot be undone.
             let end = writer.position + max_len + FRAME_LEN as u64;
@@ -96,6 +88,9 @@ impl EngineInner {
                 continue;
             }
 
+            if self.is_compaction_behind(writer.key_memory) && self.options.background {
+                self.extend_stall(&mut writer, work.put_key_bytes());
+            }
             return Ok(self.apply(&mut writer, work));
         }
     }
@@ -306,7 +301,9 @@ impl EngineInner {
     /// Applies `work` and waits until its changes are as durable as the [`SyncPolicy`] promises.
     pub(super) fn write(self: &Arc<Self>, work: WriteInput<'_>) -> Result<()> {
         let seq = self.submit(work)?;
-        self.wait_for(seq)
+        self.wait_for(seq)?;
+        self.wait_for_compaction();
+        Ok(())
     }
 
     /// Waits until `seq` is acknowledged (group commit): one of the waiting writers commits for all

@@ -110,6 +110,19 @@ impl LocalBackend {
         }
     }
 
+    /// Works like [`LocalBackend::execute`] during a write stall, which delays only writes.
+    async fn execute_in_stall(&mut self, requests: &[Request], executed: &mut Executed) -> Seq {
+        let is_read = |request: &&Request| request.is_read_only() || !request.writes();
+        let reads = requests.iter().take_while(is_read).count();
+        if reads > 0 {
+            return self.execute(&requests[..reads], executed).await;
+        }
+
+        let store = Arc::clone(&self.store);
+        let _next_write = store.wait_for_engine().await;
+        self.execute(requests, executed).await
+    }
+
     /// Waits until `position` is durable, and delivers the messages up to it. The error is the
     /// reply to each of the waiting `requests`.
     async fn wait_for_commit(&self, position: Seq, requests: usize) -> Result<(), Reply> {
@@ -240,7 +253,10 @@ impl Backend for LocalBackend {
     }
 
     async fn submit(&mut self, requests: &[Request], executed: &mut Executed) {
-        let position = self.execute(requests, executed).await;
+        let position = match self.store.host.engine.write_stall() {
+            None => self.execute(requests, executed).await,
+            Some(_) => Box::pin(self.execute_in_stall(requests, executed)).await,
+        };
 
         let replies = &mut executed.replies;
         executed.was_immediate = self.store.host.committer.has_acknowledged(position);

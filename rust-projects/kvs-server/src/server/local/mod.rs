@@ -7,6 +7,8 @@
 //! - A read that needs the disk discards its request. Another thread loads the data into the
 //!   caches, and the request is executed again.
 //!
+//! During a [write stall](storage::WriteStall), writes wait before they take the lock.
+//!
 //! A long read is discarded too, and runs again without the lock (`snapshot_reads`).
 //!
 //! A long script that may write runs again on another thread, but under the lock. The other
@@ -65,6 +67,8 @@ pub(super) struct Store {
     /// Connection threads contend for this lock on every turn. `parking_lot` would yield the CPU
     /// repeatedly before it sleeps, which costs pipelined requests about 3 % more CPU time.
     state: Mutex<State>,
+    /// Held by the write that is next during a write stall, so that writes go on in order.
+    next_write: tokio::sync::Mutex<()>,
     /// False if the engine has no cheap snapshots, so that long reads must keep the lock.
     has_snapshots: bool,
     pool: ReaderPool,
@@ -164,6 +168,7 @@ impl Store {
             }),
             local,
             gate: Arc::default(),
+            next_write: tokio::sync::Mutex::default(),
             state: Mutex::new(State::new(executor, time)),
             running_scripts,
             outbox: Outbox::default(),
@@ -178,6 +183,16 @@ impl Store {
     /// pending changes.
     fn lock_state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Waits until the engine accepts another write. The caller keeps the guard until it has
+    /// submitted its changes, because they may begin the next stall.
+    async fn wait_for_engine(&self) -> tokio::sync::MutexGuard<'_, ()> {
+        let guard = self.next_write.lock().await;
+        while let Some(stall) = self.host.engine.write_stall() {
+            time::sleep(stall.delay).await;
+        }
+        guard
     }
 
     /// Commits writes, removes expired keys and follows the wall clock. This task must run as long

@@ -8,7 +8,7 @@ use raft::{
     PeerProgress, ReadState, Refused, SnapshotMeta, Term, Time,
 };
 use storage::clock::{SteadyClock, StoreTime};
-use storage::{Error, Limits};
+use storage::{Error, Limits, WriteStall};
 
 use crate::event::{Actions, Answer, Client, Now, Space};
 use crate::execution::alarm::DiskAlarm;
@@ -205,6 +205,11 @@ impl Server {
         let entries = waiting().count() as u64;
         let bytes = || waiting().map(Entry::size).sum::<usize>();
         entries > self.settings.max_unapplied_entries || bytes() > self.settings.max_unapplied_bytes
+    }
+
+    /// Returns the engine's request to hold back new writes. Committed entries are still applied.
+    pub(crate) fn write_stall(&self) -> Option<WriteStall> {
+        self.machine.engine().write_stall()
     }
 
     /// Passes an input to the consensus core, and carries out its outputs.

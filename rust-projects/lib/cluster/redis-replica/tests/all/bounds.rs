@@ -2,10 +2,13 @@
 
 mod space;
 
-use raft::Refused;
+use std::time::Duration;
+
+use raft::{NodeId, Refused};
 use redis_replica::Answer;
 use replica::{Client, Event, WINDOW};
 use resp::Reply;
+use storage::WriteStall;
 
 use crate::support::{Cluster, command, single_reply};
 
@@ -29,6 +32,57 @@ fn assert_count(cluster: &mut Cluster, expected: &str) {
 
 fn applied(cluster: &mut Cluster, client: Client) -> bool {
     matches!(cluster.answer(client), Some(Answer::Replies(_)))
+}
+
+fn stall(cluster: &Cluster, node: NodeId, is_urgent: bool) {
+    let delay = Duration::from_millis(10);
+    cluster.engines[&node].set_write_stall(Some(WriteStall { delay, is_urgent }));
+}
+
+#[test]
+fn write_stall_of_the_leader_delays_only_writes() {
+    let mut cluster = Cluster::new(|_| {});
+    let leader = cluster.leader();
+    let follower = cluster.follower();
+    cluster.writes(leader, &["SET count 1", "SET lease 1 PX 1500"]);
+
+    stall(&cluster, leader, false);
+    let writes = [leader, follower].map(|node| cluster.write(node, "INCR count"));
+    // The writes outlast their usual timeout.
+    cluster.advance_ms(8000);
+    for node in [leader, follower] {
+        // The read of an expired key needs a log entry.
+        for (command, expected) in [("GET count", Reply::bulk("1")), ("GET lease", Reply::Null)] {
+            let read = cluster.read(node, command);
+            assert_eq!(cluster.answer(read), Some(single_reply(expected)));
+        }
+    }
+    assert_eq!(cluster.leader(), leader);
+
+    cluster.engines[&leader].set_write_stall(None);
+    cluster.advance_ms(100);
+    assert!(writes.iter().all(|&write| applied(&mut cluster, write)));
+    assert_count(&mut cluster, "3");
+}
+
+#[test]
+fn follower_without_memory_takes_entries_later() {
+    let mut cluster = Cluster::new(|_| {});
+    let leader = cluster.leader();
+    let follower = cluster.follower();
+    let term = cluster.server(leader).core().hard_state().term;
+    let mut count_after_write = |is_urgent| {
+        stall(&cluster, follower, is_urgent);
+        let write = cluster.write(leader, "INCR count");
+        cluster.advance_ms(2000);
+        assert!(applied(&mut cluster, write));
+        cluster.read_stale(follower, "GET count")
+    };
+
+    assert_eq!(count_after_write(false), Reply::bulk("1"));
+    assert_eq!(count_after_write(true), Reply::bulk("1"));
+    assert_eq!(count_after_write(false), Reply::bulk("3"));
+    assert_eq!(cluster.server(follower).core().hard_state().term, term);
 }
 
 #[test]

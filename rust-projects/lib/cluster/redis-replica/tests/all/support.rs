@@ -19,6 +19,8 @@ pub(crate) const READ_THREADS: usize = 2;
 
 pub(crate) struct Cluster {
     pub(crate) servers: BTreeMap<NodeId, RedisReplica>,
+    /// The engine with which each server has started.
+    pub(crate) engines: BTreeMap<NodeId, Arc<MemoryEngine>>,
     /// If set, tasks do not run, but are collected here.
     pub(crate) tasks: Option<Vec<(NodeId, Task)>>,
     pub(crate) now: Now,
@@ -142,6 +144,7 @@ impl Cluster {
         };
         let mut cluster = Self {
             servers: BTreeMap::new(),
+            engines: BTreeMap::new(),
             now,
             skews_ms: BTreeMap::new(),
             gained: BTreeMap::new(),
@@ -183,6 +186,7 @@ impl Cluster {
             ..Recovered::default()
         };
         let engine = Arc::new(MemoryEngine::new());
+        self.engines.insert(node, Arc::clone(&engine));
         let boot = 1;
         let (replica, _) = Replica::open(node_settings, engine, log, boot, self.now, node).unwrap();
         self.servers.insert(node, with_redis(replica));

@@ -69,7 +69,7 @@ impl ProposedChanges {
             return Ok(());
         }
 
-        let proposed = if server.is_behind() {
+        let proposed = if server.is_behind() || server.write_stall().is_some() {
             Err(Refused::Busy)
         } else {
             server.propose_records(bodies)?

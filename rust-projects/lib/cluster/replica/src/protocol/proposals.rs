@@ -13,6 +13,9 @@
 //!
 //! A job may take any time. The leader then announces the delay, so that the servers let their
 //! clients wait.
+//!
+//! During a [write stall](storage::WriteStall) of the leader's engine, writes stay in the queue,
+//! and a long delay is announced in the same way.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -20,7 +23,7 @@ use raft::{Index, Input, NodeId, Refused, Term, Time};
 
 use crate::execution::job::{Job, JobId, JobResult, Task};
 use crate::execution::pending::PendingState;
-use crate::format::request::{MAX_BOOT, RequestId};
+use crate::format::request::{MAX_BOOT, Request, RequestId};
 use crate::message::PeerMessage;
 use crate::server::{Server, extra_time};
 use crate::state::error::StateMachineError;
@@ -41,6 +44,13 @@ struct Attempt {
     task: Task,
     number: u64,
     arrived: Time,
+}
+
+impl Attempt {
+    /// Returns true if a read waits for this attempt.
+    fn is_barrier(&self) -> bool {
+        matches!(self.task.request, Request::Barrier)
+    }
 }
 
 #[derive(Debug)]
@@ -119,7 +129,7 @@ impl Proposals {
             refuse(server, [attempt], Refused::NotLeader(server.core.leader()));
         } else if outside_window
             || (from != server.core.id() && server.is_behind())
-            || self.waits_for_long_job(origin)
+            || self.is_delayed(server, origin)
         {
             refuse(server, [attempt], Refused::Busy);
         } else {
@@ -127,17 +137,20 @@ impl Proposals {
         }
     }
 
-    /// Returns true if an earlier attempt of this request is in a long job, or behind it. Further
-    /// attempts would pile up. Their refusal does not reach the client while the earlier one is
-    /// open.
-    fn waits_for_long_job(&self, origin: RequestId) -> bool {
-        let Some(job) = self.running.as_ref().filter(|job| job.is_long) else {
+    /// Returns true if an earlier attempt of this request is in a long job, or waits for that or
+    /// for the end of a write stall. Further attempts would pile up. Their refusal does not
+    /// reach the client while the earlier one is open.
+    fn is_delayed(&self, server: &Server, origin: RequestId) -> bool {
+        let long_job = self.running.as_ref().filter(|job| job.is_long);
+        if long_job.is_none() && server.write_stall().is_none() {
             return false;
-        };
+        }
 
         let identity = |id: RequestId| (id.node, id.boot, id.sequence);
-        let mut attempts = job.attempts.iter().chain(&self.queue);
-        attempts.any(|attempt| identity(attempt.task.origin) == identity(origin))
+        let running = long_job.into_iter().flat_map(|job| &job.attempts);
+        running
+            .chain(&self.queue)
+            .any(|attempt| identity(attempt.task.origin) == identity(origin))
     }
 
     /// Drops the pending state and refuses all requests. Their servers send them to the new leader.
@@ -167,7 +180,12 @@ impl Proposals {
             Some(running) => Some(running.next_notice),
             None if !self.is_log_open || server.steady.is_none() => None,
             None if self.queue.is_empty() => self.maintenance_time(server),
-            None => Some(server.now.time),
+            None => match server.write_stall() {
+                Some(stall) if !self.queue.iter().any(Attempt::is_barrier) => {
+                    Some(server.now.time + stall.delay)
+                }
+                _ => Some(server.now.time),
+            },
         }
     }
 
@@ -199,9 +217,9 @@ impl Proposals {
         server.is_executing = true;
 
         let maintains = self.maintenance_time(server).is_some_and(|at| at <= now);
-        let count = self.queue.len().min(MAX_JOB_REQUESTS);
+        let attempts = self.take_attempts(server);
         let running = self.running.insert(RunningJob {
-            attempts: self.queue.drain(..count).collect(),
+            attempts,
             maintains,
             next_notice: now + server.settings.request_timeout / NOTICES_PER_TIMEOUT,
             is_long: false,
@@ -224,6 +242,18 @@ impl Proposals {
                 .map(|attempt| attempt.task.clone())
                 .collect(),
         }))
+    }
+
+    /// Removes the attempts for the next job from the queue.
+    fn take_attempts(&mut self, server: &Server) -> Vec<Attempt> {
+        if server.write_stall().is_some() {
+            let (barriers, writes) = self.queue.drain(..).partition(Attempt::is_barrier);
+            self.queue = writes;
+            return barriers.into();
+        }
+
+        let count = self.queue.len().min(MAX_JOB_REQUESTS);
+        self.queue.drain(..count).collect()
     }
 
     /// Proposes the entries of a job, unless its term has ended.
@@ -276,14 +306,23 @@ impl Proposals {
         Ok(())
     }
 
-    /// Announces a long job, and refuses the requests that cannot be committed in time.
+    /// Announces a long job or write stall, and refuses the requests that cannot be committed in
+    /// time.
     pub(crate) fn keep_deadlines(&mut self, server: &mut Server) -> Result<(), StateMachineError> {
         let now = server.now.time;
+        let interval = server.settings.request_timeout / NOTICES_PER_TIMEOUT;
         if let Some(job) = self.running.as_mut().filter(|job| job.next_notice <= now) {
-            let interval = server.settings.request_timeout / NOTICES_PER_TIMEOUT;
             job.next_notice = now + interval;
             job.is_long = true;
             server.announce_delay(interval * ANNOUNCED_INTERVALS);
+        }
+
+        let has_waited = |attempt: &Attempt| attempt.arrived + interval <= now;
+        if self.queue.front().is_some_and(has_waited)
+            && server.core.delayed_until() <= now
+            && server.write_stall().is_some()
+        {
+            server.announce_delay(interval);
         }
 
         let delayed_until = server.core.delayed_until();

@@ -288,16 +288,21 @@ fn for_all(headroom: &Headroom) -> u64 {
     headroom.for_all
 }
 
-/// Returns false if this follower has no space for the entries in `message`. The leader sends
-/// them again later.
+/// Returns false if this follower has no disk space or no memory for the entries in `message`. The
+/// leader sends them again later.
 pub(crate) fn admit_message(server: &mut Server, message: &Message) -> bool {
-    let Some(own) = server.space else {
-        return true;
-    };
     let Message::Append { entries, .. } = message else {
         return true;
     };
 
+    // The leader holds back writes only for its own engine.
+    if !entries.is_empty() && server.write_stall().is_some_and(|stall| stall.is_urgent) {
+        return false;
+    }
+
+    let Some(own) = server.space else {
+        return true;
+    };
     let bytes = entries.iter().map(Entry::size).sum::<usize>() as u64;
     let frees_space = || {
         let purposes: Vec<_> = entries
