@@ -30,6 +30,38 @@ fn unacknowledged_stream_entries_have_a_ceiling() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn removals_without_a_count_work_on_a_full_store() {
+    let (server, _dir) = on_disk(&FLAGS);
+    memory_budget::check_removals(server.addr.port(), server.process.id());
+}
+
+#[test]
+fn start_with_too_many_keys_logs_a_warning() {
+    const WARNING: &str = "raise --max-memory or delete keys";
+    let (server, dir) = on_disk(&FLAGS);
+    for_keys(&server, "MSET", 0..2000, 4000);
+    assert!(!server.log().contains(WARNING));
+    server.kill();
+
+    crate::harness::start(dir.path(), &["--max-memory=1mb"]).wait_for_log(WARNING);
+}
+
+#[test]
+#[cfg(feature = "fjall")]
+fn flush_that_is_too_large_for_fjall_fails_alone() {
+    let (server, _dir) = on_disk(&["--engine=fjall", "--max-memory=1mb", "--sync=never"]);
+    let keys = for_keys(&server, "MSET", 0..70_000, 8);
+
+    let mut client = server.raw();
+    client.ask(
+        b"SET kept 1\r\nFLUSHALL\r\n",
+        b"+OK\r\n-ERR the engine can delete only",
+    );
+    assert_eq!(server.keys(), i64::from(keys) + 1);
+}
+
+#[test]
 fn burst_of_large_requests_waits_instead_of_failing() {
     let (server, _dir) = on_disk(&[OPTION]);
     memory_budget::check_burst(server.addr.port(), server.process.id());

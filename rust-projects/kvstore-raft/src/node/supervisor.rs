@@ -103,6 +103,16 @@ impl Supervisor {
         }
     }
 
+    /// Returns a warning if the data in `reader` exceeds the memory budget, which it may store.
+    fn budget_warning(&self, reader: &dyn storage::Reader) -> Option<String> {
+        let settings = self.inbox.redis_clients().get()?.settings();
+        let stored = |name: &[u8]| commands::stored_settings::read(reader, name);
+        settings
+            .stored_data(stored)
+            .memory_limit?
+            .budget_warning(reader)
+    }
+
     /// Opens the replica, connects it to its peers, and runs it until it stops or fails.
     fn run_replica(&self, ever_applied: &mut Index) -> Result<Stop, NodeError> {
         let config = &self.config;
@@ -122,6 +132,10 @@ impl Supervisor {
             tracing::warn!(
                 "this node is the only member of its cluster, and --peer does not add members: start the other nodes with empty data directories and --join"
             );
+        }
+
+        if let Some(warning) = self.budget_warning(replica.machine().engine().latest()) {
+            tracing::warn!("{warning}");
         }
 
         let shared = self.shared.clone();

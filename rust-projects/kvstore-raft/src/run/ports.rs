@@ -86,7 +86,10 @@ impl Services {
         }
 
         // The engine may load its index before the service's task runs.
-        let settings = server.clients().settings();
+        let clients = self.inbox.redis_clients();
+        let settings = clients
+            .get_or_init(|| Arc::clone(server.clients()))
+            .settings();
         settings.replicate();
         let memory = Arc::clone(settings.memory());
 

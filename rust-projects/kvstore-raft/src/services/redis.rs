@@ -38,9 +38,7 @@ pub(crate) async fn serve(
     election_timeout: Duration,
     stop: impl Future<Output = ()>,
 ) {
-    let clients = inbox
-        .redis_clients()
-        .get_or_init(|| Arc::clone(server.clients()));
+    let clients = &Arc::clone(server.clients());
     clients.randomize_ids();
 
     let leaders = failover::announce_leaders(shared.clone(), clients);

@@ -21,6 +21,39 @@ fn unacknowledged_stream_entries_have_a_ceiling() {
 }
 
 #[test]
+fn start_with_too_many_keys_logs_a_warning() {
+    let mut cluster = start_cluster(1, OPTION);
+    for number in 0..200 {
+        let key = format!("{number}:{}", "x".repeat(40_000));
+        assert_eq!(cluster.ask(1, &["SET", &key, "1"]), Reply::OK);
+    }
+
+    // The stored limit overrides the option.
+    cluster.ask(1, &["CONFIG", "SET", "maxmemory", "1mb"]);
+    cluster.stop(1);
+    cluster.restart(1);
+    cluster.wait_for_log(1, "raise --max-memory or delete keys");
+}
+
+#[test]
+fn error_for_a_large_value_names_the_option() {
+    let cluster = start_cluster(1, "--max-memory=1mb");
+    cluster.ask(1, &["SET", "small", "1"]);
+
+    let reply = call(
+        &mut connect(cluster.port(1)),
+        &["SET", "large", &"x".repeat(15 << 20)],
+    );
+    let Reply::Error(message) = reply else {
+        panic!("{reply:?}");
+    };
+    assert!(
+        message.contains("raise --max-memory") && !message.contains("batches"),
+        "{message}"
+    );
+}
+
+#[test]
 fn burst_of_large_requests_waits_instead_of_failing() {
     let cluster = start_cluster(1, OPTION);
     memory_budget::check_burst(cluster.port(1), cluster.pid(1));

@@ -138,13 +138,16 @@ impl Store {
         let max = self.memory.deleted_keys;
         match keys.nth(max) {
             None => Ok(()),
-            Some(_) => Err(Error::Backend {
-                engine: EngineKind::Fjall,
-                message: format!(
-                    "the memory budget allows deleting {max} records at once; nothing was done: delete the keys in batches, with SCAN and DEL"
-                ),
-            }),
+            Some(_) => Err(Error::TooManyKeys { max }),
         }
+    }
+
+    /// Returns true if [`Store::make_room`] would soon have to wait. After a failed flush it
+    /// returns false, so that the next write gets the error.
+    fn is_flush_behind(&self) -> bool {
+        self.keyspace.sealed_memtable_count() > 0
+            && self.keyspace.tree.active_memtable().size() >= self.memory.memtable_bytes / 4 * 3
+            && self.persist(PersistMode::Buffer).is_ok()
     }
 
     /// Seals the active memtable if it is full, but first waits until the previous one is flushed.
@@ -628,7 +631,7 @@ mod tests {
         engine.write(&batch).unwrap();
 
         let flush = || engine.write(Batch::new().delete_range(KeyRange::all()));
-        assert!(flush().unwrap_err().to_string().contains("SCAN and DEL"));
+        assert!(matches!(flush(), Err(Error::TooManyKeys { .. })));
 
         engine.write(Batch::new().delete(vec![0; 8])).unwrap();
         flush().unwrap();

@@ -142,6 +142,11 @@ impl Store {
             clients.settings().forbid_memory_limit();
         }
 
+        let limit = clients.settings().data().memory_limit;
+        if let Some(warning) = limit.and_then(|limit| limit.budget_warning(engine.latest())) {
+            tracing::warn!("{warning}");
+        }
+
         let time = ClockUpdater::resume(Arc::clone(&engine))?;
         let local =
             Arc::new(LocalState::load(engine.latest())?.within(clients.settings().memory()));

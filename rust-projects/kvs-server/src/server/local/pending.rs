@@ -26,8 +26,10 @@ pub(super) struct PendingChanges {
     batch: Batch,
     bytes: usize,
     requests: Vec<PendingRequest>,
-    /// The requests whose changes the engine has refused, by the index of their replies.
-    refused: Vec<(usize, Error)>,
+    /// The error replies to the requests that the engine has refused, with their indexes.
+    refused: Vec<(usize, Reply)>,
+    /// True once the engine has said that it is poisoned. It rejects all later batches unchanged.
+    is_poisoned: bool,
     /// The encoded messages of the whole turn, with the indexes of their requests' replies.
     messages: Vec<(Option<usize>, Vec<u8>)>,
 }
@@ -106,14 +108,8 @@ impl PendingChanges {
             }
         }
 
-        for (index, error) in self.refused.drain(..) {
-            let code = match error {
-                Error::DiskFull { .. } => "ERR disk full:",
-                // The engine failed during this write. Only a restart shows whether it exists.
-                Error::Poisoned { .. } | Error::Backend { .. } => "UNKNOWN outcome:",
-                _ => "ERR",
-            };
-            replies[index] = Reply::error(format!("{code} {error}"));
+        for (index, reply) in self.refused.drain(..) {
+            replies[index] = reply;
         }
         accepted
     }
@@ -128,6 +124,7 @@ impl PendingChanges {
                 Error::KeyTooLarge { .. }
                 | Error::ValueTooLarge { .. }
                 | Error::BatchTooLarge { .. }
+                | Error::TooManyKeys { .. }
                 | Error::DiskFull { .. } => {
                     let changes = &self.batch.ops()[start..request.end];
                     let mut own_batch = Batch::from_iter(changes.iter().cloned());
@@ -137,10 +134,12 @@ impl PendingChanges {
                 _ => Err(error.clone()),
             };
             if let Err(error) = result {
-                self.refused.push((request.reply_index, error));
+                let reply = error_reply(&error, self.is_poisoned);
+                self.refused.push((request.reply_index, reply));
             }
             start = request.end;
         }
+        self.is_poisoned |= matches!(error, Error::Poisoned { .. });
     }
 
     fn clear_batch(&mut self) {
@@ -148,6 +147,19 @@ impl PendingChanges {
         self.bytes = 0;
         self.requests.clear();
     }
+}
+
+/// Returns the reply to a request whose changes the engine has refused with `error`.
+fn error_reply(error: &Error, was_poisoned: bool) -> Reply {
+    Reply::error(match error {
+        Error::DiskFull { .. } => format!("ERR disk full: {error}"),
+        Error::TooManyKeys { max } => format!(
+            "ERR the engine can delete only {max} records at once within --max-memory; nothing was done, delete the keys in batches with SCAN and DEL"
+        ),
+        // The engine may have failed during this write. Only a restart shows whether it exists.
+        Error::Poisoned { .. } if !was_poisoned => format!("UNKNOWN outcome: {error}"),
+        _ => format!("ERR {error}"),
+    })
 }
 
 /// The latest state of the engine. A read submits the pending changes first.

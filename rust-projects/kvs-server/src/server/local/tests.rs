@@ -11,7 +11,7 @@ use clap::Parser;
 use resp::{Client, Reply};
 use storage::file::fault::{Fault, FaultFs, Operation};
 use storage::kvs::{LogEngine, Options};
-use storage::{Durability, SyncPolicy};
+use storage::{Durability, MemoryEngine, SyncPolicy, WriteStall};
 use test_support::DEADLINE;
 use tokio::sync::{mpsc, oneshot};
 
@@ -63,8 +63,18 @@ impl TestServer {
     }
 
     fn start_on(disk: FaultFs, engine: LogEngine, options: &'static [&'static str]) -> Self {
+        Self::serve(Arc::new(engine.clone()), disk, engine, options)
+    }
+
+    /// Starts a server on `served`, which may be another engine than `engine`.
+    fn serve(
+        served: Arc<dyn Durability>,
+        disk: FaultFs,
+        engine: LogEngine,
+        options: &'static [&'static str],
+    ) -> Self {
         let opened = open::OpenEngine {
-            engine: Arc::new(engine.clone()),
+            engine: served,
             stats: Box::new(|| None),
             checkpoint: None,
             memory: None,
@@ -270,6 +280,43 @@ fn commands_executed_during_a_sync_share_the_next_sync() {
     // the next one.
     let syncs = server.engine.stats().syncs - before;
     assert!((1..=2).contains(&syncs), "{syncs} syncs");
+}
+
+#[test]
+fn write_stall_delays_only_writes() {
+    let stalling = Arc::new(MemoryEngine::new());
+    let disk = FaultFs::new();
+    let unused = open_engine(&disk, SyncPolicy::Never);
+    let server = TestServer::serve(stalling.clone(), disk, unused, &[]);
+    let mut reader = server.client();
+    call(&mut reader, "SET key old");
+
+    stalling.set_write_stall(Some(WriteStall {
+        delay: Duration::from_millis(1),
+        is_urgent: false,
+    }));
+    let mut writer = server.send("SET key new\r\n");
+    assert_silent(&mut writer);
+    for read in ["GET key", "EVAL_RO return(redis.call('get','key')) 0"] {
+        assert_eq!(call(&mut reader, read), Reply::bulk("old"));
+    }
+
+    stalling.set_write_stall(None);
+    assert_receives(&mut writer, "+OK\r\n");
+}
+
+#[test]
+fn write_to_an_engine_that_has_failed_is_not_unknown() {
+    let server = TestServer::start(SyncPolicy::Never);
+    let mut client = server.client();
+    call(&mut client, "SET key safe");
+    server.disk.fail_from(1, Fault::IoLosingData, is_sync);
+    server.engine.sync().unwrap_err();
+
+    // The server learns of the failure from this write.
+    error_of(call(&mut client, "SET key first"));
+    let message = error_of(call(&mut client, "SET key second"));
+    assert!(message.starts_with("ERR the engine stopped"), "{message}");
 }
 
 #[test]

@@ -80,7 +80,11 @@ impl NodeBackend {
         }
         match self.inbox.read(kind, group, client()).await {
             // A repair of the state has interrupted the reads. It is safe to repeat them.
-            Answer::Unknown => self.inbox.read(kind, group, client()).await,
+            Answer::Unknown => match self.inbox.read(kind, group, client()).await {
+                // A read has no effect, so its outcome is never unknown.
+                Answer::Unknown => Answer::NoLeader,
+                answer => answer,
+            },
             answer => answer,
         }
     }

@@ -15,6 +15,8 @@ use crate::Request;
 /// Maximum memory of a script in a short read, in bytes. It includes the garbage of earlier
 /// scripts.
 const SHORT_SCRIPT_BYTES: usize = 16 << 20;
+/// Minimum length in bytes of a value that an error about memory names as its cause.
+const LARGE_VALUE_BYTES: usize = 1 << 20;
 /// Number of bytes added to each record that is read, because even a small record takes time.
 const RECORD_BYTES: usize = 256;
 
@@ -126,6 +128,13 @@ fn exceeded(limit: std::fmt::Arguments<'_>) -> Error {
     ))
 }
 
+/// Returns the length of the argument that makes up most of `request`, if it is large.
+fn large_value_len(request: &Request) -> Option<usize> {
+    let args = request.calls().iter().flat_map(|call| &call.args);
+    let len = args.map(Bytes::len).max()?;
+    (len >= LARGE_VALUE_BYTES && len > request.memory_bytes() / 2).then_some(len)
+}
+
 /// Counts the reads of one request.
 pub(crate) struct Meter<'a> {
     budget: &'a Budget,
@@ -173,6 +182,13 @@ impl Meter<'_> {
                 Error::OverBudget(format!("{text}{advice}. {SMALLER_STEPS}"))
             }
             Error::OverBudget(text) => Error::OverBudget(text + advice),
+            // Batches do not help with a single value.
+            Error::TooLittleMemory(free_bytes) if let Some(len) = large_value_len(request) => {
+                Error::OverBudget(format!(
+                    "a value of {len} bytes and its copies need more than the {} MiB of memory that are free; nothing was done, raise --max-memory, delete keys or split the value",
+                    free_bytes >> 20
+                ))
+            }
             other => other,
         }
     }

@@ -210,6 +210,24 @@ impl MemoryLimit {
         self.share_of_budget(records).max(for_data)
     }
 
+    /// Returns a warning for the operator if the keys in `reader` take more memory than a store
+    /// with this limit can reach, as after a restart with a smaller budget.
+    pub fn budget_warning(&self, reader: &dyn Reader) -> Option<String> {
+        let memory = self.size(&Footprint::of_engine(reader).ok()?).memory;
+        let consequence = match self.policy {
+            Policy::NoEviction => "writes are rejected",
+            _ => "keys are evicted or writes are rejected",
+        };
+        (memory > self.ceiling().memory).then(|| {
+            format!(
+                "the keys need {} MiB, but the memory budget of {} MiB leaves them {} MiB, so the process may exceed it, and {consequence}: raise --max-memory or delete keys",
+                memory >> 20,
+                self.budget_bytes >> 20,
+                self.max.memory >> 20
+            )
+        })
+    }
+
     /// Returns the size beyond which even exempt commands may not add records.
     fn ceiling(&self) -> Size {
         let margin = |bytes: u64| MIN_CEILING_BYTES.max(bytes / CEILING_DIVISOR);
