@@ -14,12 +14,17 @@ use crate::{
     Configuration, CurrentConfiguration, Entry, Index, LogId, Payload, SnapshotMeta, Term,
 };
 
+/// Number of terms that [`Log::compacted_terms`] remembers. Each one can cost a message.
+const MAX_COMPACTED_TERMS: usize = 64;
+
 /// The entries that are not compacted, whether they are durable or not.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Log {
     /// Id of the last compacted entry; 0 if no entry was compacted.
     start: LogId,
     entries: VecDeque<Entry>,
+    /// See [`Log::compacted_terms`].
+    compacted_terms: Vec<LogId>,
     /// All configurations in the log, each with the index of its entry. The first one is in effect
     /// at `start`, and the last one is in effect now.
     configurations: Vec<LoggedConfiguration>,
@@ -37,6 +42,7 @@ impl Log {
         Self {
             start,
             entries: VecDeque::new(),
+            compacted_terms: Vec::new(),
             configurations: vec![LoggedConfiguration {
                 from: start.index,
                 configuration,
@@ -90,6 +96,12 @@ impl Log {
         let count = self.entries.partition_point(possible);
         let last = count.checked_sub(1).and_then(|last| self.entries.get(last));
         last.map_or(self.start, |entry| entry.id)
+    }
+
+    /// Returns the first compacted entry of each term, as far as this server has seen it since its
+    /// start.
+    pub(crate) fn compacted_terms(&self) -> &[LogId] {
+        &self.compacted_terms
     }
 
     /// Returns the entries from index `first` on, up to `max_bytes` in total. The entry at `first`
@@ -149,7 +161,18 @@ impl Log {
     /// Deletes the entries up to `last`, which must be in the log.
     pub(crate) fn compact(&mut self, last: LogId) {
         let count = self.position(last.index).map_or(0, |position| position + 1);
-        self.entries.drain(..count);
+        let deleted = self.entries.drain(..count).map(|entry| entry.id);
+        for id in std::iter::once(self.start).chain(deleted) {
+            if id.term > self.compacted_terms.last().map_or(0, |known| known.term) {
+                self.compacted_terms.push(id);
+            }
+        }
+        let forgotten = self
+            .compacted_terms
+            .len()
+            .saturating_sub(MAX_COMPACTED_TERMS);
+        self.compacted_terms.drain(..forgotten);
+
         self.start = last;
 
         // The configuration in effect at `last` outlives its entry.

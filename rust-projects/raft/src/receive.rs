@@ -157,9 +157,13 @@ impl Core {
     }
 
     /// Accepts `leader` as the leader of the current term. Returns false if this server already
-    /// knows another leader of this term: a term has only one leader (Election Safety), so the
-    /// message cannot be valid.
+    /// knows another leader of this term: a term has only one leader (Election Safety), unless a
+    /// server was rolled back.
     fn follow(&mut self, leader: NodeId) -> bool {
+        if self.leader == Some(self.config.id) {
+            self.leave_shared_term();
+            return false;
+        }
         if self.leader.is_some_and(|known| known != leader) {
             return false;
         }

@@ -3,7 +3,6 @@
 use bytes::Bytes;
 
 use crate::core::{Core, RoleState};
-use crate::election::ElectionCause;
 use crate::leader::Leader;
 use crate::progress::{IfNoEntries, NextAction, Progress};
 use crate::{Appended, Entry, Index, LogId, Message, NodeId, Payload, Refused, Time};
@@ -94,7 +93,14 @@ impl Core {
             let flow = &self.config.flow;
             let snapshot = self.snapshot.as_ref();
             match progress.next_message(&self.log, self.committed, flow, snapshot, if_no_entries) {
-                NextAction::Message(message) => self.send(peer, message),
+                NextAction::Message(message) => {
+                    if let Message::InstallSnapshot { session, .. } = message
+                        && progress.matched == 0
+                    {
+                        self.send_compacted_terms(peer, session);
+                    }
+                    self.send(peer, message);
+                }
                 NextAction::SnapshotWanted => {
                     self.out.snapshot_wanted = true;
                     return;
@@ -123,14 +129,8 @@ impl Core {
         progress.heard = self.now;
 
         match outcome {
-            // The follower has committed entries that this leader lacks, so after a rollback two
-            // leaders have used this term. An entry of a new term lets the follower see that.
-            Appended::Matched(index) if index > last => {
-                self.become_follower(self.hard_state.term, None);
-                if self.may_campaign() {
-                    self.start_election(ElectionCause::Transfer);
-                }
-            }
+            // The follower has committed entries that this leader lacks.
+            Appended::Matched(index) if index > last => self.leave_shared_term(),
             Appended::Matched(index) => {
                 let old_matched = progress.matched;
                 let old_committed = self.committed;

@@ -7,7 +7,8 @@
 //! trigger it.
 
 use crate::core::Core;
-use crate::{Index, LogId, Message, Term};
+use crate::election::ElectionCause;
+use crate::{Index, LogId, Message, NodeId, Term};
 
 /// Evidence that a server has lost durable state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error)]
@@ -80,5 +81,31 @@ impl Core {
         let is_acknowledged = committed < entry.index && entry.index <= self.acknowledged;
         let is_lost = is_acknowledged && !self.log.holds(entry);
         is_lost.then_some(Rollback::LostEntry { index: entry.index })
+    }
+}
+
+/// A leader cannot tell whose data is wrong, so it helps the other servers to find the evidence.
+impl Core {
+    /// Starts a new term, because a rollback has given the current one a second leader. The entries
+    /// of the two leaders have the same ids, so only those of a later term reveal a contradiction.
+    pub(crate) fn leave_shared_term(&mut self) {
+        self.become_follower(self.hard_state.term, None);
+        if self.may_campaign() {
+            self.start_election(ElectionCause::Transfer);
+        }
+    }
+
+    /// Lets `peer` compare its committed entries with the terms of the compacted ones. A snapshot
+    /// replaces them unseen, although they may be the only copy of acknowledged writes.
+    pub(crate) fn send_compacted_terms(&mut self, peer: NodeId, session: u64) {
+        for previous in self.log.compacted_terms().to_vec() {
+            let probe = Message::Append {
+                session,
+                previous,
+                entries: Vec::new(),
+                committed: self.committed,
+            };
+            self.send(peer, probe);
+        }
     }
 }
