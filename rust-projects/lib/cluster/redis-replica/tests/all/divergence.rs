@@ -65,6 +65,19 @@ fn idle_cluster_agrees_on_everything_and_writes_nothing() {
 }
 
 #[test]
+fn entries_that_only_save_the_time_cause_no_checks() {
+    let mut cluster = quiet_cluster();
+    cluster.write(1, "SET key value EX 1000");
+    cluster.advance_ms(CHECK_MS);
+
+    // The leader saves the time every five seconds.
+    let last = last_index(&cluster);
+    cluster.advance_ms(15_000);
+    assert_eq!(last_index(&cluster), last + 3);
+    assert_all_agree(&cluster);
+}
+
+#[test]
 fn diverged_follower_stops_without_a_further_write() {
     let mut cluster = quiet_cluster();
     let follower = cluster.follower();

@@ -224,9 +224,7 @@ impl StateMachine {
                         applied.broadcasts.push((entry.id, broadcast));
                     }
 
-                    if let Body::Check { at, noted } = record.body {
-                        applied.diverged_at = self.check_hash(entry.id.index, at, noted);
-                    }
+                    applied.diverged_at = self.track_agreement(entry.id.index, &record.body);
 
                     let outcome =
                         self.apply_one(entry.id, record.body, &overlay, read_value, batch)?;
@@ -329,6 +327,22 @@ impl StateMachine {
         *self = Self::open(staged.staging.switch()?, self.configuration())?;
         self.agreed = index;
         Ok(())
+    }
+
+    /// Updates [`StateMachine::agreed`] for the entry `index`. Returns the index of an earlier
+    /// entry if this server's hash differed from the leader's there.
+    fn track_agreement(&mut self, index: Index, body: &Body) -> Option<Index> {
+        match body {
+            &Body::Check { at, noted } => return self.check_hash(index, at, noted),
+            // An idle leader saves the time in such entries. They must not cause further checks.
+            Body::Write(Source::Maintenance, effects)
+                if effects.batch.is_empty() && self.agreed + 1 == index =>
+            {
+                self.agreed = index;
+            }
+            _ => {}
+        }
+        None
     }
 
     /// Applies a [`Body::Check`] in the entry `index`. `noted` is the leader's hash at entry `at`.

@@ -147,7 +147,7 @@ fn one_fast_monotonic_clock_does_not_shorten_ttls() {
 #[test]
 fn restart_with_clocks_set_back_does_not_reset_ttls() {
     let mut cluster = with_lock();
-    // The leader saves the time ten seconds after the last entry, the second check of the hashes.
+    // The leader saves the time every five seconds after the last check of the hashes.
     cluster.advance_ms(13_000);
     set_all_clocks(&mut cluster, -HOUR_MS);
     (1..=3).for_each(|node| cluster.restart(node, settings));
