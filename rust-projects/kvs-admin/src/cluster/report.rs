@@ -53,8 +53,8 @@ impl fmt::Display for RecoveryReport {
         } = self;
         write!(
             f,
-            "node {node} is now the only voting member (before: {members_before:?}); its log ends at entry {last_index}. \
-             Start it, delete the data directories of the other nodes, and let new nodes join"
+            "node {node} is now the only voting member of a new cluster (before: {members_before:?}); its log ends at entry {last_index}. \
+             Other nodes can join it only with empty data directories and new ids"
         )
     }
 }

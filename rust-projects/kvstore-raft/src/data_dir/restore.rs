@@ -156,8 +156,15 @@ pub fn recover(dir: &Path) -> Result<RecoveryReport, DataDirError> {
     // recovery can be repeated.
     identity.write(dir)?;
     log.append(&[write])?;
-    log.close()?;
     engine.sync()?;
+
+    // New nodes must get a snapshot, because the log may have checks of the old cluster that fail.
+    let applied = replica.machine().applied();
+    if applied.index > core.compacted().index {
+        log.sync()?;
+        log.purge(applied, core.configuration_at(applied.index))?;
+    }
+    log.close()?;
 
     // The new cluster has no other history that this directory could contradict.
     next_boot(dir, replica.last_logged_boot()?)?;

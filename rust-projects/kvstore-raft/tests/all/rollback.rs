@@ -91,11 +91,22 @@ fn only_copy_of_lost_writes_is_kept_and_can_be_recovered() {
     cluster.ask(1, &["SET", "lost", "value"]);
 
     // Nodes 2 and 3 elect a leader without that write.
+    let term = |cluster: &Cluster| block_on(operator(cluster, 2).status()).unwrap().term;
     cluster.stop(1);
+    let forgotten_term = term(&cluster);
     cluster.kill(2);
     roll_back(&mut cluster, 2);
     cluster.restart(3);
     cluster.ask(3, &["SET", "other", "value"]);
+
+    // The log with the later term prevails, and the nodes with the other one stop.
+    while term(&cluster) <= forgotten_term {
+        cluster.stop(2);
+        cluster.restart(2);
+        cluster.stop(3);
+        cluster.restart(3);
+        cluster.ask(2, &["SET", "other", "value"]);
+    }
 
     cluster.restart(1);
     cluster.assert_exits(1, EXIT_FATAL);
@@ -104,6 +115,10 @@ fn only_copy_of_lost_writes_is_kept_and_can_be_recovered() {
     kvstore_raft::recover(&cluster.data_dir(1)).unwrap();
     cluster.run(1, cluster.command(1, ""));
     assert_eq!(cluster.ask(1, &["GET", "lost"]), Reply::bulk("value"));
+
+    cluster.join(4, "1/TOKEN", "");
+    assert_eq!(cluster.ask(4, &["GET", "lost"]), Reply::bulk("value"));
+    cluster.wait_for_log(4, "snapshot installed");
 }
 
 #[test]
