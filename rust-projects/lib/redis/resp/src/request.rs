@@ -6,7 +6,8 @@
 //! Guarantees. Each complete part is removed from the buffer at once, so no byte is scanned twice,
 //! except in a length line of at most 22 bytes. A length is checked against [`Limits`] when it is
 //! read, and reserves no memory. [`RequestParser::reserve`] at most doubles the memory for received
-//! bytes. After an error, the parser accepts no more requests.
+//! bytes. After an error, the parser accepts no more requests, unless the caller
+//! [skips](RequestParser::skip_request) one that is too large.
 //!
 //! Limitations. Arguments are slices of the read buffer and keep it alive: copy an argument to keep
 //! it for a long time.
@@ -100,13 +101,18 @@ pub enum ProtocolError {
     /// connection without a reply.
     #[error("Protocol error: this is HTTP, not RESP")]
     Http,
-    /// The request exceeds [`Limits::max_request_bytes`]. Redis closes the connection without a
-    /// reply.
-    #[error("Protocol error: too big request")]
-    TooBigRequest,
+    /// The request exceeds this [`Limits::max_request_bytes`]. Redis closes the connection without
+    /// a reply.
+    #[error("Protocol error: too big request: a request may have at most {0} bytes")]
+    TooBigRequest(usize),
 }
 
 impl ProtocolError {
+    /// Returns true if the request is well-formed so far, but has too many bytes.
+    pub fn is_about_size(&self) -> bool {
+        matches!(self, Self::TooLongArgument(_) | Self::TooBigRequest(_))
+    }
+
     /// Returns the error reply to send before closing the connection.
     pub fn to_reply(&self) -> Reply {
         Reply::error(format!("ERR {self}"))
@@ -148,6 +154,8 @@ enum State {
     /// The parser is at the content of an argument in an array; `missing` arguments have not been
     /// read, including this one.
     Body { missing: usize, len: usize },
+    /// The parser discards the next `bytes`, and then `missing` further arguments.
+    Skip { missing: usize, bytes: usize },
     /// The parser refused the stream.
     Failed(ProtocolError),
 }
@@ -205,7 +213,7 @@ impl RequestParser {
             State::Header { .. } => self.request_bytes,
             // The current argument is already counted, but is not yet taken from the buffer.
             State::Body { len, .. } => self.request_bytes - len,
-            State::Start { .. } | State::Failed(_) => 0,
+            State::Start { .. } | State::Skip { .. } | State::Failed(_) => 0,
         };
         received + self.args.len() * size_of::<Bytes>()
     }
@@ -217,6 +225,38 @@ impl RequestParser {
         for arg in &mut self.args {
             *arg = Bytes::copy_from_slice(arg);
         }
+    }
+
+    /// Returns the length of the incomplete request as far as it is declared, in bytes.
+    pub fn declared_bytes(&self) -> usize {
+        match self.state {
+            State::Header { .. } | State::Body { .. } => self.request_bytes,
+            State::Start { .. } | State::Skip { .. } | State::Failed(_) => 0,
+        }
+    }
+
+    /// Drops the incomplete request, and discards its bytes in `buf` and as they arrive. This also
+    /// clears an error that [is about its size](ProtocolError::is_about_size).
+    ///
+    /// Returns the command's name, which is empty if it has not arrived; `None` if the parser is
+    /// not within an array.
+    pub fn skip_request(&mut self, buf: &mut BytesMut) -> Option<Bytes> {
+        self.state = match self.state {
+            State::Header { missing } => State::Skip { missing, bytes: 0 },
+            State::Body { missing, len } => State::Skip {
+                missing: missing - 1,
+                bytes: len + CRLF_BYTES,
+            },
+            State::Start { .. } | State::Skip { .. } | State::Failed(_) => return None,
+        };
+
+        // The next call of `parse` finds an error again.
+        while let State::Skip { missing, bytes } = self.state
+            && let Ok(Progress::Step) = self.skip(buf, missing, bytes)
+        {}
+
+        let args = std::mem::take(&mut self.args);
+        Some(args.into_iter().next().unwrap_or_default())
     }
 
     /// Removes the next request from the front of `buf` and returns it, or `None` if it is
@@ -247,7 +287,10 @@ impl RequestParser {
     #[inline]
     pub fn parse_any(&mut self, buf: &mut BytesMut) -> Result<Option<Request>, ProtocolError> {
         let parsed = self.advance(buf);
-        if let Err(error) = parsed {
+        // An error about the size consumes no input, so it repeats until the request is skipped.
+        if let Err(error) = parsed
+            && !error.is_about_size()
+        {
             self.state = State::Failed(error);
             self.args = Vec::new();
         }
@@ -287,6 +330,7 @@ impl RequestParser {
                 },
                 State::Header { missing } => self.bulk_header(buf, missing)?,
                 State::Body { missing, len } => self.bulk_body(buf, missing, 0, len)?,
+                State::Skip { missing, bytes } => self.skip(buf, missing, bytes)?,
                 State::Failed(error) => return Err(error),
             };
 
@@ -318,36 +362,26 @@ impl RequestParser {
         }
 
         buf.advance(line_len);
-        self.request_bytes = 0;
+        self.request_bytes = line_len;
         if count == 0 {
             return Ok(Progress::Complete);
         }
 
-        self.count_bytes(line_len)?;
         self.args = Vec::with_capacity(count.min(ARGS_RESERVED));
         self.state = State::Header { missing: count };
         Ok(Progress::Step)
     }
 
-    /// Parses `$<length> CRLF`.
+    /// Takes the length line of an argument, and its content if that has arrived.
     #[inline]
     fn bulk_header(
         &mut self,
         buf: &mut BytesMut,
         missing: usize,
     ) -> Result<Progress, ProtocolError> {
-        match buf.first() {
-            None => return Ok(Progress::Incomplete),
-            Some(b'$') => {}
-            Some(other) => return Err(ProtocolError::ExpectedDollar(*other)),
-        }
-
-        let (len, line_len) = match self.length_line(buf) {
-            Length::Incomplete => return Ok(Progress::Incomplete),
-            Length::Invalid => return Err(ProtocolError::InvalidBulkLength),
-            Length::Complete(len, line_len) => (len, line_len),
+        let Some((len, line_len)) = self.bulk_length(buf)? else {
+            return Ok(Progress::Incomplete);
         };
-        let len = usize::try_from(len).map_err(|_| ProtocolError::InvalidBulkLength)?;
         if len > self.limits.max_arg_bytes {
             return Err(ProtocolError::TooLongArgument(self.limits.max_arg_bytes));
         }
@@ -360,6 +394,51 @@ impl RequestParser {
             self.state = State::Body { missing, len };
         }
         Ok(progress)
+    }
+
+    /// Parses `$<length> CRLF`. Returns that length and the length of the line; `None` if the line
+    /// is incomplete.
+    #[inline(always)]
+    fn bulk_length(&mut self, buf: &BytesMut) -> Result<Option<(usize, usize)>, ProtocolError> {
+        match buf.first() {
+            None => return Ok(None),
+            Some(b'$') => {}
+            Some(other) => return Err(ProtocolError::ExpectedDollar(*other)),
+        }
+
+        let (len, line_len) = match self.length_line(buf) {
+            Length::Incomplete => return Ok(None),
+            Length::Invalid => return Err(ProtocolError::InvalidBulkLength),
+            Length::Complete(len, line_len) => (len, line_len),
+        };
+        let len = usize::try_from(len).map_err(|_| ProtocolError::InvalidBulkLength)?;
+        Ok(Some((len, line_len)))
+    }
+
+    /// Discards the next part of a skipped request; see [`State::Skip`].
+    #[cold]
+    fn skip(
+        &mut self,
+        buf: &mut BytesMut,
+        missing: usize,
+        bytes: usize,
+    ) -> Result<Progress, ProtocolError> {
+        let arrived = bytes.min(buf.len());
+        buf.advance(arrived);
+        let bytes = bytes - arrived;
+        self.state = State::Skip { missing, bytes };
+
+        if bytes == 0 && missing == 0 {
+            self.state = State::Start { scanned: 0 };
+        } else if let Some((len, line_len)) = self.bulk_length(buf)? {
+            self.state = State::Skip {
+                missing: missing - 1,
+                bytes: len.saturating_add(line_len + CRLF_BYTES),
+            };
+        } else {
+            return Ok(Progress::Incomplete);
+        }
+        Ok(Progress::Step)
     }
 
     /// Takes the content of an argument, which begins at `start`, and its CRLF.
@@ -459,10 +538,11 @@ impl RequestParser {
     /// Adds an announced length to the size of the request. Fails if the size exceeds the limit.
     #[inline]
     fn count_bytes(&mut self, bytes: usize) -> Result<(), ProtocolError> {
-        self.request_bytes = self.request_bytes.saturating_add(bytes);
-        if self.request_bytes > self.limits.max_request_bytes {
-            return Err(ProtocolError::TooBigRequest);
+        let total = self.request_bytes.saturating_add(bytes);
+        if total > self.limits.max_request_bytes {
+            return Err(ProtocolError::TooBigRequest(self.limits.max_request_bytes));
         }
+        self.request_bytes = total;
         Ok(())
     }
 }

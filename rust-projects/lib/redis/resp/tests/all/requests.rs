@@ -191,9 +191,39 @@ fn requests_up_to_each_limit_are_accepted() {
     let head: &[u8] = b"*2\r\n$3\r\nabc\r\n$3\r\n";
     assert_eq!(
         parse_pieces([head], tighter),
-        Err(ProtocolError::TooBigRequest),
+        Err(ProtocolError::TooBigRequest(21)),
         "refused at the declaration, before the bytes"
     );
+}
+
+#[test]
+fn skipped_request_does_not_affect_the_next_one() {
+    let mut stream = Vec::new();
+    encode_request(
+        &["SET", "k", "*1\r\n$4\r\nQUIT\r\n", "EX", "1"],
+        &mut stream,
+    );
+    let skipped_bytes = stream.len();
+    encode_request(&["PING"], &mut stream);
+
+    for cut in b"*5\r\n$3\r\nSET\r\n".len()..skipped_bytes {
+        for max_arg_bytes in [4, 100] {
+            let mut parser = RequestParser::new(Limits {
+                max_arg_bytes,
+                ..Limits::default()
+            });
+            let mut buf = BytesMut::from(&stream[..cut]);
+            let _incomplete_or_too_long = parser.parse(&mut buf);
+            assert_eq!(parser.skip_request(&mut buf), Some("SET".into()));
+
+            let mut parsed = Vec::new();
+            for &byte in &stream[cut..] {
+                buf.extend_from_slice(&[byte]);
+                parsed.extend(parser.parse(&mut buf).unwrap().map(|it| it.args));
+            }
+            assert_eq!(parsed, [request(&[b"PING"])], "{cut}");
+        }
+    }
 }
 
 #[test]
