@@ -33,6 +33,8 @@ use crate::transport::request_memory::Budget;
 
 /// Maximum number of connections of nodes, operators and TiKV clients, if `ulimit -n` allows it.
 const MAX_CONNECTIONS: usize = 2048;
+/// Client memory for each of these connections, in bytes. One takes less than half of this.
+const CONNECTION_SHARE_BYTES: usize = 128 << 10;
 /// Time for which a stopping node still accepts connections after it has handed over leadership.
 /// A client may have been given its address just before.
 const LAME_DUCK_PERIOD: Duration = Duration::from_millis(250);
@@ -80,7 +82,7 @@ impl Services {
         let redis_bytes = options.client_memory_bytes() - tikv_memory_bytes(config);
         options.max_client_memory_mib = Some((redis_bytes >> 20) as u32);
         let stats = Arc::clone(&self.inbox.metrics().clients);
-        let server = Server::bind(&options, redis::limits(), stats, max_connections())?;
+        let server = Server::bind(&options, redis::limits(), stats, max_connections(config))?;
         if config.advertise_addr.is_none() {
             config.advertise_addr = server.tcp_addr().map(|addr| addr.to_string());
         }
@@ -158,7 +160,7 @@ impl Services {
             .peer
             .local_addr()
             .is_ok_and(|addr| is_local(addr.ip()));
-        let max = max_connections();
+        let max = max_connections(config);
         let (tikv, max) = match listeners.tikv {
             Some(listener) => {
                 let why = "this port is for TiKV clients: pass the node's --peer-addr";
@@ -223,7 +225,8 @@ fn tikv_memory_bytes(config: &Config) -> usize {
 }
 
 /// Returns the maximum number of connections to `--peer-addr` and `--tikv-addr` together.
-fn max_connections() -> usize {
+fn max_connections(config: &Config) -> usize {
     let open_files = getrlimit(Resource::Nofile).maximum.unwrap_or(u64::MAX);
-    (open_files / 10).min(MAX_CONNECTIONS as u64) as usize
+    let covered = config.clients.client_memory_bytes() / CONNECTION_SHARE_BYTES;
+    (open_files / 10).min(covered.min(MAX_CONNECTIONS) as u64) as usize
 }

@@ -104,7 +104,7 @@ impl Port {
                 connections.spawn(Arc::clone(&port).serve_connection(socket, from));
             } else if port.log_limiter.allows("full") {
                 let max = port.max_connections;
-                tracing::warn!(%from, max, "refused a node or TiKV client: too many connections are open");
+                tracing::warn!(%from, max, "refused a node or TiKV client: too many connections are open; close some, or raise --max-client-memory-mib");
             }
         }
     }
