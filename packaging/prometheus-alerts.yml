@@ -71,7 +71,7 @@ groups:
         expr: increase(kvs_clients_evicted_total[5m]) > 0
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} closes connections that use too much memory. Check the client in its log, or raise --max-client-memory-mib."
+          summary: "{{ $labels.instance }} evicts clients that use too much memory. Check the client in its log, or raise --max-client-memory-mib."
       - alert: KeyproofWrongPasswords
         expr: increase(kvs_auth_failures_total[5m]) > 20
         labels: { severity: warning }

@@ -92,6 +92,17 @@ fn node_with_client_tls_refuses_plain_connections() {
 }
 
 #[test]
+fn tls_client_beyond_the_connection_limit_can_read_its_error() {
+    let (cluster, files) = start("--max-connections=1");
+    let mut first = connect(&cluster, &files.ca, None);
+    assert_eq!(call(&mut first, &[b"GET", b"a"]), Reply::Null);
+
+    let mut second = connect(&cluster, &files.ca, None);
+    let refusal = Reply::error("ERR max number of clients reached");
+    assert_eq!(second.receive().unwrap(), refusal);
+}
+
+#[test]
 fn client_without_a_certificate_of_the_client_ca_is_refused() {
     let (cluster, files) = start(CLIENT_CA);
     let mut known = connect(&cluster, &files.ca, Some(&files));

@@ -25,7 +25,7 @@ pub fn info_number(port: u16, field: &str) -> u64 {
 /// more than 8 MiB, in several ways.
 ///
 /// # Panics
-/// Panics unless the server closes all but one of these clients, stays small, and still serves a
+/// Panics unless the server evicts all but one of these clients, stays small, and still serves a
 /// client with small requests.
 pub fn check_client_memory_budget(port: u16, process: u32) {
     const CLIENTS: u64 = 30;
@@ -50,7 +50,7 @@ pub fn check_client_memory_budget(port: u16, process: u32) {
     ] {
         let evicted = info_number(port, "evicted_clients");
         let clients: Vec<_> = (0..CLIENTS).map(|_| send(port, &requests)).collect();
-        until(&format!("clients with {name} are closed"), || {
+        until(&format!("clients with {name} are evicted"), || {
             (info_number(port, "evicted_clients") >= evicted + CLIENTS - 1).then_some(())
         });
         assert_eq!(call(&mut small_client, &["EXISTS", "k"]), Reply::Integer(1));

@@ -40,7 +40,7 @@ pub(super) struct NodeBackend {
     budget: Budget,
     failover: Failover,
     /// Status of the node at the client's last INFO command.
-    status: Option<(Status, DataStatus)>,
+    status: Option<Box<(Status, DataStatus)>>,
 }
 
 impl NodeBackend {
@@ -98,6 +98,8 @@ impl Backend for NodeBackend {
     const SUBMITS_PING: bool = true;
     const COMMITS_EMPTY_WRITES: bool = true;
     const LISTS_REMOTE_CLIENTS: bool = true;
+    const REQUEST_SIZE_ADVICE: &str =
+        "on kvs-node, --max-client-memory-mib does not raise this limit";
 
     fn server(&self) -> &dyn ServerInfo {
         self
@@ -164,7 +166,7 @@ impl Backend for NodeBackend {
                 let voters = inbox.report().await?.configuration.voters.len();
                 return Some(Reply::Integer(voters as i64 / 2));
             }
-            "INFO" => self.status = inbox.status().await,
+            "INFO" => self.status = inbox.status().await.map(Box::new),
             "CLUSTER" if !self.clients.emulates_cluster() => {}
             "CLUSTER" | "ROLE" => self.failover.refresh(inbox).await,
             "SENTINEL" => {
@@ -203,7 +205,7 @@ impl ServerInfo for NodeBackend {
         let mut info = self.clients.info(sections);
         info.set_backend_defaults();
         info.set("Server", "kvs_node_version", env!("CARGO_PKG_VERSION"));
-        if let Some((status, data)) = &self.status {
+        if let Some((status, data)) = self.status.as_deref() {
             info.set("Replication", "master_repl_offset", status.applied);
             info.set_data(&data.summary);
             info.set("Stats", "expired_keys", data.removed.expired);

@@ -19,6 +19,9 @@ pub trait Backend: Clone + Send + 'static {
     const COMMITS_EMPTY_WRITES: bool = false;
     /// If true, CLIENT LIST also shows the clients of the [other servers](Self::other_servers).
     const LISTS_REMOTE_CLIENTS: bool = false;
+    /// The end of the error for a request that exceeds the [limits](resp::Limits) of the parser.
+    const REQUEST_SIZE_ADVICE: &str =
+        "--max-value-bytes limits an argument, and --max-client-memory-mib a request";
 
     /// Returns the server's connections, settings and statistics.
     fn server(&self) -> &dyn ServerInfo;

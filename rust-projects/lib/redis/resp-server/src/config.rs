@@ -14,6 +14,12 @@ use crate::{Address, MemoryBudget, Reloading, tls};
 /// Default address of the servers and of the client.
 pub const DEFAULT_ADDR: &str = "127.0.0.1:4000";
 
+/// Highest default of `--max-connections`, as in Redis.
+const DEFAULT_MAX_CONNECTIONS: usize = 10_000;
+/// Approximate memory of an idle connection without and with TLS, in bytes.
+const CONNECTION_BYTES: usize = 4 << 10;
+const TLS_CONNECTION_BYTES: usize = 12 << 10;
+
 /// The options about Redis clients.
 #[derive(Debug, Clone, clap::Args)]
 pub struct ClientOptions {
@@ -58,10 +64,11 @@ pub struct ClientOptions {
     #[arg(help_heading = "Security")]
     pub client_tls_ca: Option<PathBuf>,
 
-    /// Maximum number of Redis clients; further clients get an error
-    #[arg(long, alias = "maxclients", value_name = "N", default_value_t = Self::default().max_connections, value_parser = clap::value_parser!(u32).range(1..))]
+    /// Maximum number of Redis clients; further clients get an error [default: as many as fit into
+    /// an eighth of --max-memory, up to 10000]
+    #[arg(long, alias = "maxclients", value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     #[arg(help_heading = "Connections")]
-    pub max_connections: u32,
+    pub max_connections: Option<u32>,
 
     /// Idle timeout for connections, in seconds; 0 for none
     #[arg(long, alias = "timeout", value_name = "SECONDS", default_value_t = 0)]
@@ -78,7 +85,8 @@ pub struct ClientOptions {
     pub is_sentinel: bool,
 
     /// Memory for the requests, replies and transactions of all clients together, in MiB. Large
-    /// requests wait for it; above it, the largest connections are closed [default: an eighth of
+    /// requests wait for it; above it, they are refused, and clients that do not read are closed
+    /// [default: an eighth of
     /// --max-memory, from 32 to 1024]
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u32).range(16..))]
     #[arg(help_heading = "Memory")]
@@ -131,7 +139,7 @@ impl Default for ClientOptions {
             client_tls_cert: None,
             client_tls_key: None,
             client_tls_ca: None,
-            max_connections: 10_000,
+            max_connections: None,
             idle_timeout_s: 0,
             emulate_cluster: false,
             is_sentinel: false,
@@ -158,6 +166,26 @@ impl ClientOptions {
             Some(mib) => (mib as usize).saturating_mul(1 << 20),
             None => self.memory_budget().client_bytes(),
         }
+    }
+
+    /// Returns the memory that each connection costs even while it is idle, in bytes.
+    pub(crate) fn connection_bytes(&self) -> usize {
+        match self.client_tls_cert {
+            Some(_) => TLS_CONNECTION_BYTES,
+            None => CONNECTION_BYTES,
+        }
+    }
+
+    /// Returns the number of connections that the memory budget covers.
+    pub(crate) fn covered_connections(&self) -> usize {
+        self.memory_budget().client_bytes() / self.connection_bytes()
+    }
+
+    /// Returns `--max-connections`, or its default.
+    pub(crate) fn connection_limit(&self) -> u32 {
+        let covered = self.covered_connections();
+        let default = covered.min(DEFAULT_MAX_CONNECTIONS) as u32;
+        self.max_connections.unwrap_or(default)
     }
 
     /// Returns true if clients need a password or a certificate. TLS alone accepts every client.
@@ -251,6 +279,22 @@ fn policy() -> impl TypedValueParser<Value = Policy> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn default_connection_limit_follows_the_budget_and_tls() {
+        let small = ClientOptions {
+            max_memory: 256 << 20,
+            ..ClientOptions::default()
+        };
+        assert_eq!(small.connection_limit(), 8192);
+
+        let mut with_tls = small;
+        with_tls.client_tls_cert = Some("node.crt".into());
+        assert_eq!(with_tls.connection_limit(), 2730);
+
+        with_tls.max_connections = Some(5000);
+        assert_eq!(with_tls.connection_limit(), 5000);
+    }
 
     #[test]
     fn size_is_a_whole_number_with_an_optional_unit() {

@@ -11,21 +11,28 @@ use std::time::{Duration, Instant};
 
 use bytes::{BufMut, BytesMut};
 use commands::CommandId;
-use resp::{Protocol, ProtocolError};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use resp::{Protocol, ProtocolError, Reply};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::time;
 
-use crate::clients::{MEMORY_UNIT_BYTES, Overdraft};
+use crate::clients::{MEMORY_UNIT_BYTES, Transfer};
 use crate::drain::{self, Decision, Drain, Exchange};
 use crate::handler::Next;
 use crate::listener::Stream;
 use crate::loading::LoadingHandler;
+use crate::output::Output;
 use crate::pipeline::Pipeline;
 use crate::requests::{MAX_READ_BYTES, Requests};
 use crate::{Backend, Client, Memory};
 
+/// Client libraries recognise this error by its whole text.
+pub(crate) const TOO_MANY_CLIENTS: &[u8] = b"-ERR max number of clients reached\r\n";
+const TOO_MUCH_MEMORY: &str = "ERR the requests of all clients need too much memory; this one was not executed: send less at a time, or raise --max-client-memory-mib";
+
 /// Maximum size of the buffers that an idle connection keeps, in bytes.
 const IDLE_BUFFER_BYTES: usize = 4 << 10;
+/// Minimum buffer space for one read on a crowded server, in bytes.
+const MIN_READ_BYTES: usize = 512;
 /// Before the server closes a connection, it discards input for up to this time, and up to
 /// [`LINGER_BYTES`]. Closing with unread input would reset the connection, and the client might
 /// never see the last reply.
@@ -43,55 +50,56 @@ pub(crate) struct Connection<'a, B: Backend> {
     handler: LoadingHandler<B>,
     client: &'a Client,
     requests: Requests,
-    output: Vec<u8>,
+    output: Output,
     read_size: ReadSize,
     /// Number of bytes received and sent before the client has authenticated.
     restricted_bytes: usize,
     drain: Drain,
-    overdraft: Option<Overdraft>,
+    transfer: Option<Box<Transfer>>,
     /// The purpose under which the received requests count.
     request_memory: Memory,
+    /// See [`Connection::abandon`].
+    is_abandoned: bool,
 }
 
 impl<'a, B: Backend> Connection<'a, B> {
-    /// Creates a connection whose handshake is complete.
+    /// Creates a connection for a client that is admitted.
     pub(crate) fn new(
         stream: Box<dyn Stream>,
         handler: LoadingHandler<B>,
         client: &'a Arc<Client>,
     ) -> Self {
-        let requests = Requests::new(Arc::clone(client));
-        if !requests.is_restricted {
-            client.set_authenticated();
-        }
-
         Self {
             client,
             stream,
             handler,
-            requests,
-            output: Vec::new(),
-            read_size: ReadSize(IDLE_BUFFER_BYTES),
+            requests: Requests::new(Arc::clone(client)),
+            output: Output::default(),
+            read_size: ReadSize(MIN_READ_BYTES),
             restricted_bytes: 0,
             drain: Drain::default(),
-            overdraft: None,
+            transfer: None,
             request_memory: Memory::Requests,
+            is_abandoned: false,
         }
     }
 
     /// Serves the client until it closes the connection, the server stops, or an error occurs.
-    pub(crate) async fn run(mut self) {
-        if let Err(error) = self.serve().await {
-            tracing::debug!(peer = %self.client.peer, %error, "connection closed");
-        }
-    }
-
-    async fn serve(&mut self) -> io::Result<()> {
+    pub(crate) async fn serve(&mut self) -> io::Result<()> {
         let stop = &self.client.clients.stopping;
         let mut silence = pin!(drain::silence(stop, Instant::now()));
 
-        loop {
+        while !self.is_abandoned {
             self.report_memory();
+            if let Some(bytes) = self.client.take_interrupt() {
+                if !self.client.clients.is_admitted(self.client.id()) {
+                    return self.stream.write_all(TOO_MANY_CLIENTS).await;
+                }
+                let can_skip = true;
+                self.refuse_commands(bytes, can_skip);
+                continue;
+            }
+
             self.client.wait_for_memory().await;
             if let Some(stopped) = stop.get() {
                 self.drain.begin_pass(stopped.elapsed());
@@ -122,7 +130,7 @@ impl<'a, B: Backend> Connection<'a, B> {
             self.report_memory();
             let received = self.requests.input.len();
             if !self.output.is_empty() {
-                self.end_overdraft(Memory::Requests);
+                self.end_transfer(Memory::Requests);
                 self.send().await?;
             }
 
@@ -135,15 +143,16 @@ impl<'a, B: Backend> Connection<'a, B> {
             }
 
             match next {
-                Next::Read => {
+                Next::Read if !self.is_abandoned => {
                     if !self.receive(silence.as_mut()).await? {
                         return Ok(());
                     }
                 }
                 Next::Again => tokio::task::yield_now().await,
-                Next::Close => return self.linger().await,
+                Next::Read | Next::Close => break,
             }
         }
+        Box::pin(self.linger()).await
     }
 
     /// Carries out the decision of the drain. Returns the action that replaces `next`.
@@ -190,29 +199,28 @@ impl<'a, B: Backend> Connection<'a, B> {
     /// Returns the next action.
     fn finish_requests(&mut self) -> Next {
         self.requests.shrink();
-        let must_close = self.client.closes_after_reply.load(Ordering::Relaxed);
-        if self.client.monitor.is_on() && !must_close {
-            self.client.take_monitor_lines(&mut self.output);
-        }
         if let Some(error) = self.requests.error.take() {
-            self.report_protocol_error(error);
-            return Next::Close;
+            self.report_protocol_error(error)
+        } else if self.client.closes_after_reply.load(Ordering::Relaxed) {
+            Next::Close
+        } else {
+            Next::Read
         }
-        if must_close { Next::Close } else { Next::Read }
     }
 
     /// Counts the buffers of this connection towards the memory budget.
     fn report_memory(&mut self) {
-        let kept = self.output.capacity().min(BUSY_BUFFER_BYTES);
+        let buffer = &self.output.buffer;
+        let kept = buffer.capacity().min(BUSY_BUFFER_BYTES);
         let client = self.client;
-        client.set_memory(self.request_memory, self.requests.memory_bytes());
-        client.set_memory(Memory::Replies, self.output.len().max(kept));
+        client.set_buffer_memory(self.request_memory, self.requests.memory_bytes());
+        client.set_buffer_memory(Memory::Replies, buffer.len().max(kept));
     }
 
     /// Passes the overdraft on, and counts the requests under `purpose` from now on.
     #[inline]
-    fn end_overdraft(&mut self, purpose: Memory) {
-        self.overdraft = None;
+    fn end_transfer(&mut self, purpose: Memory) {
+        self.transfer = None;
         if purpose != self.request_memory {
             self.client.set_memory(self.request_memory, 0);
             self.request_memory = purpose;
@@ -220,8 +228,53 @@ impl<'a, B: Backend> Connection<'a, B> {
         }
     }
 
-    /// Appends the error reply for input that can't be parsed.
-    fn report_protocol_error(&mut self, error: ProtocolError) {
+    /// Frees the commands for which the client was evicted, which then took `evicted_bytes`. The
+    /// connection stays open if they are a transaction, or one request that the parser `can_skip`.
+    #[cold]
+    fn refuse_commands(&mut self, evicted_bytes: usize, can_skip: bool) {
+        let Some(handler) = &mut self.handler.handler else {
+            return self.abandon(&Reply::error(TOO_MUCH_MEMORY));
+        };
+        if !handler.pipeline.has_requests() {
+            self.requests.release();
+        }
+
+        let error = Reply::error(TOO_MUCH_MEMORY);
+        let most_bytes = evicted_bytes / 2;
+        // A small request is never skipped, because it could be MULTI or SELECT.
+        let large_bytes = self.client.clients.buffer_unit_bytes();
+        let is_large = self.requests.parser.declared_bytes() >= large_bytes;
+
+        if handler.pipeline.session.queued_bytes() >= most_bytes {
+            handler.fail_transaction(error);
+        } else if self.requests.memory_bytes() < most_bytes {
+            // The commands have got their replies meanwhile.
+        } else if can_skip && is_large {
+            handler.skip_request(&mut self.requests, error);
+        } else if handler.pipeline.blocked().is_some() {
+            // An error could be false: another client's batch may have served the command.
+            self.client.clients.close(self.client.id());
+        } else {
+            self.abandon(&error);
+        }
+    }
+
+    /// Drops all commands without a reply, and sends `error` as the last reply. Further input is
+    /// discarded, so that the client can finish writing its pipeline and read the error.
+    fn abandon(&mut self, error: &Reply) {
+        // Errors are encoded in the same way in every version of the protocol.
+        error.encode(Protocol::Resp2, &mut self.output.buffer);
+
+        self.handler.handler = None;
+        self.requests.clear();
+        self.client.set_memory(Memory::Transaction, 0);
+        self.client.set_memory(Memory::Session, 0);
+        self.is_abandoned = true;
+    }
+
+    /// Answers input that can't be parsed, and returns the next action.
+    #[cold]
+    fn report_protocol_error(&mut self, error: ProtocolError) -> Next {
         let stats = &self.client.clients.stats;
         stats.protocol_errors.fetch_add(1, Ordering::Relaxed);
         if error == ProtocolError::Http
@@ -232,30 +285,45 @@ impl<'a, B: Backend> Connection<'a, B> {
                 "HTTP request on the port for Redis clients, possibly an attack through a browser: connection closed"
             );
         }
-        // Errors are encoded in the same way in every version of the protocol.
-        error.to_reply().encode(Protocol::Resp2, &mut self.output);
+
+        if error.is_about_size()
+            && !self.requests.is_restricted
+            && let Some(handler) = &mut self.handler.handler
+        {
+            let advice = B::REQUEST_SIZE_ADVICE;
+            let reply = Reply::error(format!("ERR {error}; send less at a time ({advice})"));
+            handler.skip_request(&mut self.requests, reply);
+            return Next::Again;
+        }
+        self.abandon(&error.to_reply());
+        Next::Close
     }
 
     /// Waits for bytes from the client, or for a message to it. Returns false at the end of the
     /// stream, or when the server stops and the client is idle.
     async fn receive(&mut self, silence: Pin<&mut impl Future>) -> io::Result<bool> {
-        let is_slow = self.request_memory == Memory::SlowRequests;
-        if self.overdraft.is_none() && !is_slow && self.client.clients.backpressure.is_congested() {
-            Box::pin(self.wait_for_room()).await;
+        let clients = &self.client.clients;
+        if self.request_memory == Memory::Requests {
+            let is_large = self.requests.expected_bytes() >= clients.buffer_unit_bytes();
+            if is_large && self.transfer.is_none() && !self.requests.is_restricted {
+                self.transfer = Some(Box::new(clients.backpressure.begin_transfer()));
+            }
+            if clients.backpressure.is_congested() && !Box::pin(self.wait_for_room()).await {
+                return Ok(true);
+            }
         }
 
-        let monitor = &self.client.monitor;
         let pipeline = self.handler.pipeline();
         let is_waiting = pipeline.is_some_and(Pipeline::is_waiting);
         let alarm = pipeline.and_then(Pipeline::alarm);
-        let can_time_out = !monitor.is_on() && !is_waiting;
+        let can_time_out = !self.client.is_monitoring() && !is_waiting;
         let _idle = can_time_out.then(|| self.client.begin_idle_time());
 
         // Any client can get invalidations, because another one can redirect them.
         let event = self.client.next_event(alarm);
-        let expiry = self.overdraft.as_ref().map(|overdraft| overdraft.expires);
-        let overdraft_expires = async {
-            Box::pin(time::sleep_until(expiry?.into())).await;
+        let deadline = self.transfer.as_ref().map(|transfer| transfer.deadline);
+        let transfer_timeout = async {
+            Box::pin(time::sleep_until(deadline?.into())).await;
             Some(())
         };
         let received = tokio::select! {
@@ -267,16 +335,20 @@ impl<'a, B: Backend> Connection<'a, B> {
                 self.drain.notice_silence();
                 return Ok(self.is_blocked());
             }
-            () = monitor.line_added.notified(), if monitor.is_on() => return Ok(true),
             () = event => return Ok(true),
-            Some(()) = overdraft_expires => {
-                self.end_overdraft(Memory::SlowRequests);
+            Some(()) = transfer_timeout => {
+                if let Some(transfer) = self.transfer.take() {
+                    clients.backpressure.time_out(*transfer);
+                }
+                self.end_transfer(Memory::SlowRequests);
                 return Ok(true);
             }
         };
 
-        if let Some(overdraft) = &mut self.overdraft {
-            overdraft.extend(received);
+        if let Some(transfer) = &mut self.transfer
+            && clients.is_memory_scarce()
+        {
+            transfer.extend(received);
         }
         if self.requests.is_restricted {
             self.restricted_bytes += received;
@@ -285,54 +357,73 @@ impl<'a, B: Backend> Connection<'a, B> {
     }
 
     /// Frees the spare memory of the input buffer while requests exceed their share. In the middle
-    /// of a large request, also waits for permission to read on.
+    /// of a large request, also waits for permission to read on. Returns false if the client is
+    /// evicted meanwhile.
     #[cold]
-    async fn wait_for_room(&mut self) {
-        self.read_size = ReadSize(IDLE_BUFFER_BYTES);
+    async fn wait_for_room(&mut self) -> bool {
+        if self
+            .transfer
+            .as_deref()
+            .is_some_and(Transfer::has_overdraft)
+        {
+            return true;
+        }
+
+        self.read_size = ReadSize(MIN_READ_BYTES);
         self.requests.release();
         self.report_memory();
 
-        if self.requests.expected_bytes() >= MEMORY_UNIT_BYTES && !self.requests.is_restricted {
-            self.overdraft = self.client.clients.backpressure.admit().await;
+        let Some(transfer) = &mut self.transfer else {
+            return true;
+        };
+        tokio::select! {
+            () = self.client.clients.backpressure.admit(transfer) => true,
+            () = self.client.interrupted.notified() => false,
         }
     }
 
     /// Reads once from the client. Keeps no large buffer while the client is idle.
     fn poll_receive(&mut self, context: &mut Context<'_>) -> Poll<io::Result<usize>> {
+        let clients = &self.client.clients;
+        let is_frugal = clients.is_crowded() && self.requests.expected_bytes() < MEMORY_UNIT_BYTES;
         let limit = self.requests.read_limit();
         let Requests { parser, input, .. } = &mut self.requests;
         let is_between_requests = parser.is_between_requests(input);
-        if is_between_requests {
+
+        if is_frugal && is_between_requests && clients.backpressure.is_congested() {
+            input.reserve(MIN_READ_BYTES);
+        } else if is_frugal {
+            input.reserve(self.read_size.0);
+        } else if is_between_requests {
             // This seldom allocates: it reuses the memory of earlier requests once they are
             // dropped.
-            input.reserve(self.read_size.0);
+            input.reserve(self.read_size.0.max(IDLE_BUFFER_BYTES));
         } else {
             parser.reserve(input);
         }
 
         let capacity = input.capacity() - input.len();
-        match poll_read(&mut self.stream, input, limit, context) {
-            Poll::Ready(received) => {
-                let received = received?;
-                self.read_size.adapt(received, capacity);
-                self.client.clients.stats.count_read(received);
-                Poll::Ready(Ok(received))
-            }
-            Poll::Pending => {
-                // The client has nothing to send now, so free the large buffers.
-                if is_between_requests {
-                    if input.capacity() > IDLE_BUFFER_BYTES {
-                        *input = BytesMut::new();
-                    }
-                    self.requests.peak_bytes = 0;
-                }
-                if self.output.is_empty() && self.output.capacity() > IDLE_BUFFER_BYTES {
-                    self.output = Vec::new();
-                }
-                self.report_memory();
-                Poll::Pending
-            }
+        if let Poll::Ready(received) = poll_read(&mut self.stream, input, limit, context) {
+            let received = received?;
+            self.read_size.adapt(received, capacity);
+            clients.stats.count_read(received);
+            return Poll::Ready(Ok(received));
         }
+
+        // The client has nothing to send now, so free the buffers.
+        if is_frugal {
+            self.requests.fit();
+        } else if is_between_requests {
+            if input.capacity() > IDLE_BUFFER_BYTES {
+                *input = BytesMut::new();
+            }
+            self.requests.peak_bytes = 0;
+        }
+        if self.output.is_empty() && self.output.buffer.capacity() > IDLE_BUFFER_BYTES {
+            self.output = Output::default();
+        }
+        self.report_memory();
+        Poll::Pending
     }
 
     /// Sends the collected replies. If the client does not read them, receives its next requests in
@@ -341,15 +432,16 @@ impl<'a, B: Backend> Connection<'a, B> {
         let mut sent = 0;
         let Self { stream, output, .. } = self;
         // Poll once without waiting: usually the socket accepts everything.
-        match poll_fn(|context| Poll::Ready(poll_send(stream, output, &mut sent, context))).await {
+        match poll_fn(|context| Poll::Ready(output.poll_send(stream, &mut sent, context))).await {
             Poll::Ready(result) => result?,
-            Poll::Pending => self.send_and_receive(&mut sent).await?,
+            Poll::Pending => Box::pin(self.send_and_receive(&mut sent)).await?,
         }
 
         self.client.clients.stats.count_write(sent);
         self.output.clear();
-        if self.output.capacity() > BUSY_BUFFER_BYTES {
-            self.output = Vec::new();
+        self.client.unsent_shared_bytes.store(0, Ordering::Relaxed);
+        if self.output.buffer.capacity() > BUSY_BUFFER_BYTES || self.client.clients.is_crowded() {
+            self.output = Output::default();
         }
         Ok(())
     }
@@ -360,7 +452,17 @@ impl<'a, B: Backend> Connection<'a, B> {
     async fn send_and_receive(&mut self, sent: &mut usize) -> io::Result<()> {
         let mut may_receive = !self.requests.is_restricted;
         loop {
+            if self.is_abandoned {
+                self.requests.clear();
+            }
             self.report_memory();
+            if !self.requests.is_restricted
+                && let Some(bytes) = self.client.take_interrupt()
+            {
+                let can_skip = false;
+                self.refuse_commands(bytes, can_skip);
+                continue;
+            }
             self.client.wait_for_memory().await;
 
             let stream = &mut self.stream;
@@ -368,7 +470,7 @@ impl<'a, B: Backend> Connection<'a, B> {
             let output = &self.output;
             let sent_before = *sent;
             let progress = poll_fn(|context| {
-                if let Poll::Ready(result) = poll_send(stream, output, sent, context) {
+                if let Poll::Ready(result) = output.poll_send(stream, sent, context) {
                     return Poll::Ready(result.map(|()| Progress::SentAll));
                 }
                 if *sent > sent_before {
@@ -377,12 +479,22 @@ impl<'a, B: Backend> Connection<'a, B> {
                 if !may_receive {
                     return Poll::Pending;
                 }
+
                 input.reserve(MAX_READ_BYTES);
-                poll_read(stream, input, usize::MAX, context).map_ok(Progress::Received)
+                let received = poll_read(stream, input, usize::MAX, context);
+                if input.is_empty() {
+                    *input = BytesMut::new();
+                }
+                received.map_ok(Progress::Received)
             });
 
             let _idle = self.client.begin_idle_time();
-            match progress.await? {
+            let progress = tokio::select! {
+                biased;
+                progress = progress => progress?,
+                () = self.client.interrupted.notified() => continue,
+            };
+            match progress {
                 Progress::SentAll => return Ok(()),
                 // The idle timeout begins again.
                 Progress::SentPart => {}
@@ -395,16 +507,27 @@ impl<'a, B: Backend> Connection<'a, B> {
     }
 
     /// Ends the stream towards the client, then discards input until the client closes its side or
-    /// [`LINGER_TIMEOUT`] is over.
+    /// [`LINGER_TIMEOUT`] is over. After an error, waits until the client has stopped writing.
     async fn linger(&mut self) -> io::Result<()> {
+        if !self.output.is_empty() {
+            self.end_transfer(Memory::Requests);
+            self.send().await?;
+        }
         self.stream.shutdown().await?;
 
-        let mut input = (&mut self.stream).take(LINGER_BYTES);
-        let mut sink = tokio::io::sink();
-        let discard = tokio::io::copy(&mut input, &mut sink);
-        // Ignore a timeout: the connection is closed anyway.
-        let _ = time::timeout(LINGER_TIMEOUT, discard).await;
-        Ok(())
+        let is_patient = self.is_abandoned && !self.requests.is_restricted;
+        loop {
+            let mut input = (&mut self.stream).take(LINGER_BYTES);
+            let mut sink = tokio::io::sink();
+            let discard = tokio::io::copy(&mut input, &mut sink);
+            // Ignore a timeout: the connection is closed anyway.
+            let _ = time::timeout(LINGER_TIMEOUT, discard).await;
+
+            let has_received = input.limit() < LINGER_BYTES;
+            if !is_patient || !has_received {
+                return Ok(());
+            }
+        }
     }
 }
 
@@ -428,26 +551,9 @@ impl ReadSize {
         if received >= capacity {
             self.0 = (self.0 * 2).min(MAX_READ_BYTES);
         } else if received < self.0 / 4 {
-            self.0 = (self.0 / 2).max(IDLE_BUFFER_BYTES);
+            self.0 = (self.0 / 2).max(MIN_READ_BYTES);
         }
     }
-}
-
-/// Writes `output` from position `sent` on, and advances `sent`. Then flushes the stream, because
-/// TLS keeps bytes that the socket did not accept.
-fn poll_send<S: AsyncWrite + Unpin>(
-    stream: &mut S,
-    output: &[u8],
-    sent: &mut usize,
-    context: &mut Context<'_>,
-) -> Poll<io::Result<()>> {
-    while *sent < output.len() {
-        match ready!(Pin::new(&mut *stream).poll_write(context, &output[*sent..]))? {
-            0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
-            written => *sent += written,
-        }
-    }
-    Pin::new(stream).poll_flush(context)
 }
 
 /// Appends the result of one read to `buffer`, at most `limit` bytes.
@@ -468,7 +574,7 @@ mod tests {
 
     #[test]
     fn read_buffer_grows_and_shrinks_with_the_received_data() {
-        let mut size = ReadSize(IDLE_BUFFER_BYTES);
+        let mut size = ReadSize(MIN_READ_BYTES);
         for _ in 0..10 {
             let filled = size.0;
             size.adapt(filled, filled);
@@ -477,8 +583,8 @@ mod tests {
         size.adapt(MAX_READ_BYTES / 2, MAX_READ_BYTES);
         assert_eq!(size, ReadSize(MAX_READ_BYTES), "half full: no change");
         for _ in 0..10 {
-            size.adapt(100, size.0);
+            size.adapt(10, size.0);
         }
-        assert_eq!(size, ReadSize(IDLE_BUFFER_BYTES));
+        assert_eq!(size, ReadSize(MIN_READ_BYTES));
     }
 }

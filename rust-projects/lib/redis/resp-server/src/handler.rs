@@ -4,9 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use commands::arguments::MAX_QUOTED_BYTES;
 use executor::coarse_time;
+use resp::Reply;
 
 use crate::blocking::Blocked;
+use crate::output::Output;
 use crate::pipeline::Pipeline;
 use crate::requests::Requests;
 use crate::state::Session;
@@ -32,7 +35,8 @@ pub(crate) enum Next {
 pub(crate) struct ClientHandler<B: Backend> {
     client: Arc<Client>,
     pub(crate) pipeline: Pipeline<B>,
-    /// The next command, if it needs a user or settings as the earlier commands leave them.
+    /// The next command, if it is skipped, or needs a user or settings as the earlier commands
+    /// leave them.
     postponed: Option<Vec<Bytes>>,
 }
 
@@ -46,25 +50,52 @@ impl<B: Backend> ClientHandler<B> {
         }
     }
 
-    /// Executes complete requests in order, and appends their replies to `replies`. Returns
+    /// Executes complete requests in order, and appends their replies to `output`. Returns
     /// [`Next::Again`] before the replies take much memory or time, so that they are sent. Only
     /// then can the server notice that the client has gone.
-    pub(crate) async fn handle(&mut self, requests: &mut Requests, replies: &mut Vec<u8>) -> Next {
+    pub(crate) async fn handle(&mut self, requests: &mut Requests, output: &mut Output) -> Next {
         // An invalidation must not overtake the reply to a read whose keys are already tracked.
-        if !self.pipeline.has_requests() {
-            self.client.take_messages(&self.pipeline.session, replies);
+        if self.client.has_messages() && !self.pipeline.has_requests() {
+            let has_requests = !requests.input.is_empty();
+            self.client
+                .take_messages(&self.pipeline.session, output, has_requests);
         }
 
-        let next = self.execute(requests, replies).await;
+        let next = self.execute(requests, &mut output.buffer).await;
         if self.pipeline.is_in_run() {
             Box::pin(self.pipeline.finish_run()).await;
         }
         next
     }
 
+    /// Discards the incomplete request, and lets `error` be its reply.
+    pub(crate) fn skip_request(&mut self, requests: &mut Requests, error: Reply) {
+        let Some(name) = requests.parser.skip_request(&mut requests.input) else {
+            return;
+        };
+        requests.fit();
+
+        // The session needs only the name, to abort a transaction or its WATCH. Copy it, because it
+        // keeps the read buffer alive.
+        let name = Bytes::copy_from_slice(&name[..name.len().min(MAX_QUOTED_BYTES)]);
+        self.postponed = Some(vec![name, Bytes::new()]);
+        self.pipeline.session.refuse_next(error);
+    }
+
+    /// Discards the queued commands of the transaction, and lets `error` be the next reply.
+    pub(crate) fn fail_transaction(&mut self, error: Reply) {
+        let session = &mut self.pipeline.session;
+        if let Some(transaction) = &mut session.transaction {
+            transaction.fail();
+            session.refuse_next(error);
+        }
+    }
+
     /// Moves commands to the pipeline. Returns true if no complete command is left.
     fn fill(&mut self, requests: &mut Requests) -> bool {
-        while self.pipeline.has_room() {
+        let mut room = self.client.clients.max_commands();
+        while room > 0 && self.pipeline.has_room() {
+            room -= 1;
             match requests.take() {
                 Some(request) if self.pipeline.session.needs_records(&request.args) => {
                     self.postponed = Some(request.args);

@@ -14,13 +14,13 @@
 //!   a new connection.
 //! - Clients that write a whole pipeline before they read the first reply make progress.
 //! - All connections share one memory budget, [`ClientOptions::client_memory_bytes`]. If they
-//!   exceed it, the server closes the largest ones.
+//!   exceed it, the server refuses large requests, or closes the clients that do not read.
 //! - Backpressure bounds the output buffers: a connection executes no further request until the
 //!   replies to the previous ones are sent.
 //! - Unauthenticated clients cannot exhaust the connection limit: if there are too many, the server
 //!   closes an old connection that has not authenticated.
-//! - An idle connection holds at most 4 KiB of buffers, and a dead peer is detected after a few
-//!   minutes.
+//! - An idle connection holds only small buffers, or none if there are many connections. A dead peer
+//!   is detected after a few minutes.
 //!
 //! # How it works
 //!
@@ -58,6 +58,7 @@ mod handler;
 mod info;
 mod listener;
 mod loading;
+mod output;
 mod pipeline;
 mod records;
 mod requests;

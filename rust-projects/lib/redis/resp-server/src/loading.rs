@@ -4,10 +4,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use commands::Command;
+use executor::Budget;
 use resp::Reply;
 use tokio::sync::SetOnce;
 
 use crate::handler::{ClientHandler, Next};
+use crate::output::Output;
 use crate::pipeline::Pipeline;
 use crate::requests::Requests;
 use crate::session::{Admitted, ServerInfo};
@@ -22,15 +24,17 @@ pub(crate) type MakeBackend<B> = Box<dyn Fn(Arc<Client>) -> B + Send + Sync>;
 /// A handler that passes its session to the real handler as soon as the server is ready.
 pub(crate) struct LoadingHandler<B: Backend> {
     client: Arc<Client>,
-    session: Session,
+    /// The session while the server is loading, once the client has sent a request.
+    session: Option<Box<Session>>,
     make_backend: Arc<SetOnce<MakeBackend<B>>>,
-    handler: Option<ClientHandler<B>>,
+    /// `None` until the server is ready.
+    pub(crate) handler: Option<ClientHandler<B>>,
 }
 
 impl<B: Backend> LoadingHandler<B> {
     pub(crate) fn new(client: Arc<Client>, make_backend: Arc<SetOnce<MakeBackend<B>>>) -> Self {
         Self {
-            session: Session::new(client.id()),
+            session: None,
             client,
             make_backend,
             handler: None,
@@ -38,12 +42,12 @@ impl<B: Backend> LoadingHandler<B> {
     }
 
     /// Works like [`ClientHandler::handle`].
-    pub(crate) async fn handle(&mut self, requests: &mut Requests, replies: &mut Vec<u8>) -> Next {
+    pub(crate) async fn handle(&mut self, requests: &mut Requests, output: &mut Output) -> Next {
         if self.handler.is_none()
             && let Some(make_backend) = self.make_backend.get()
         {
-            let session = std::mem::replace(&mut self.session, Session::new(0));
             let backend = make_backend(Arc::clone(&self.client));
+            let session = *self.take_session();
             self.handler = Some(ClientHandler::new(
                 Arc::clone(&self.client),
                 session,
@@ -51,15 +55,18 @@ impl<B: Backend> LoadingHandler<B> {
             ));
         }
         if let Some(handler) = &mut self.handler {
-            return handler.handle(requests, replies).await;
+            return handler.handle(requests, output).await;
         }
 
-        let next = requests
-            .take()
-            .map_or(Next::Read, |request| self.answer(&request.args, replies));
-        if self.session.is_authenticated() {
+        let Some(request) = requests.take() else {
+            return Next::Read;
+        };
+        let mut session = self.take_session();
+        let next = self.answer(&mut session, &request.args, &mut output.buffer);
+        if session.is_authenticated() {
             requests.lift_restrictions();
         }
+        self.session = Some(session);
         next
     }
 
@@ -68,9 +75,13 @@ impl<B: Backend> LoadingHandler<B> {
         Some(&self.handler.as_ref()?.pipeline)
     }
 
+    fn take_session(&mut self) -> Box<Session> {
+        let new = || Box::new(Session::new(self.client.id()));
+        self.session.take().unwrap_or_else(new)
+    }
+
     /// Answers one request.
-    fn answer(&mut self, args: &[Bytes], replies: &mut Vec<u8>) -> Next {
-        let session = &mut self.session;
+    fn answer(&self, session: &mut Session, args: &[Bytes], replies: &mut Vec<u8>) -> Next {
         let host = LoadingServer {
             clients: &self.client.clients,
         };
@@ -88,8 +99,8 @@ impl<B: Backend> LoadingHandler<B> {
             session.refuse_next(Reply::error(LOADING));
         }
 
-        let max_transaction_bytes = 0;
-        let (reply, next) = match session.admit(args, &host, max_transaction_bytes) {
+        // MULTI is not allowed while loading, so the budget has no effect.
+        let (reply, next) = match session.admit(args, &host, &Budget::default()) {
             Admitted::Connection(command) => (session.execute(&command, &host), Next::Again),
             Admitted::Reply(reply) | Admitted::Unwatch(reply) => (reply, Next::Again),
             Admitted::Close(reply) => (reply, Next::Close),

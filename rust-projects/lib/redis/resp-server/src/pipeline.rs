@@ -25,7 +25,7 @@ use crate::{Backend, Client, Executed, Memory, Session};
 
 /// Maximum number of commands without a reply.
 const MAX_STEPS: usize = 1024;
-/// Number of commands for which an idle connection keeps memory.
+/// Number of commands for which an idle connection keeps memory, unless the server is crowded.
 const IDLE_STEPS: usize = 64;
 /// Maximum memory for the watched keys of a connection, in bytes.
 const MAX_WATCHED_BYTES: usize = 8 << 20;
@@ -135,10 +135,9 @@ impl<B: Backend> Pipeline<B> {
 
     /// Adds a command; `args` begin with its name. The pipeline must [have room](Self::has_room).
     pub(crate) fn push(&mut self, args: Vec<Bytes>) {
-        let max_queued_bytes = self.backend.budget().limits.batch_bytes;
         let admitted = self
             .session
-            .admit(&args, self.backend.server(), max_queued_bytes);
+            .admit(&args, self.backend.server(), self.backend.budget());
         if !matches!(admitted, Admitted::Connection(_)) {
             self.client.record_command(&self.session, &args);
         }
@@ -213,9 +212,11 @@ impl<B: Backend> Pipeline<B> {
 
         let mut executed = std::mem::take(&mut self.executed);
         if !self.requests.is_empty() {
+            self.client.set_executing(self.requests.len());
             self.report_memory();
             let began = coarse_time();
             self.backend.submit(&self.requests, &mut executed).await;
+            self.client.set_executing(0);
             self.record_durations(&executed, coarse_time() - began);
         }
         if self.needs_commit {
@@ -285,11 +286,14 @@ impl<B: Backend> Pipeline<B> {
 
     fn shrink_if_idle(&mut self) {
         if self.steps.is_empty() {
+            let is_crowded = self.client.clients.is_crowded();
+            let kept = if is_crowded { 0 } else { IDLE_STEPS };
+
             self.copied_bytes = 0;
-            self.steps.shrink_to(IDLE_STEPS);
-            self.requests.shrink_to(IDLE_STEPS);
-            self.executed.replies.shrink_to(IDLE_STEPS);
-            self.executed.durations.shrink_to(IDLE_STEPS);
+            self.steps.shrink_to(kept);
+            self.requests.shrink_to(kept);
+            self.executed.replies.shrink_to(kept);
+            self.executed.durations.shrink_to(kept);
         }
     }
 
@@ -484,7 +488,12 @@ impl<B: Backend> Pipeline<B> {
         }
     }
 
+    #[inline]
     fn report_memory(&self) {
+        let queued_bytes = self.session.queued_bytes();
+        self.client
+            .set_buffer_memory(Memory::Transaction, queued_bytes);
+
         let bytes = self.session.memory_bytes() + self.watched.bytes + self.copied_bytes;
         self.client.set_memory(Memory::Session, bytes);
     }

@@ -76,11 +76,22 @@ impl Requests {
 
     /// Works like [`Requests::shrink`] for a buffer of any size.
     pub(crate) fn release(&mut self) {
-        let needed = self.needed_bytes();
-        if needed < self.peak_bytes / 2 {
-            self.parser.release_buffer(&mut self.input);
-            self.peak_bytes = needed;
+        if self.needed_bytes() < self.peak_bytes / 2 {
+            self.fit();
         }
+    }
+
+    /// Frees all spare memory of the buffer, by copying its content.
+    pub(crate) fn fit(&mut self) {
+        self.parser.release_buffer(&mut self.input);
+        self.peak_bytes = self.needed_bytes();
+    }
+
+    /// Drops all received bytes.
+    pub(crate) fn clear(&mut self) {
+        self.parser = RequestParser::default();
+        self.input = BytesMut::new();
+        self.peak_bytes = 0;
     }
 
     /// Returns the size of the input once the current argument has arrived, in bytes.

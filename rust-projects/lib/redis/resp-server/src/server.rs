@@ -13,7 +13,8 @@ use tokio::task::JoinSet;
 use tokio::time;
 use tokio_rustls::TlsAcceptor;
 
-use crate::connection::Connection;
+use crate::clients::MEMORY_UNIT_BYTES;
+use crate::connection::{Connection, TOO_MANY_CLIENTS};
 use crate::listener::{Bound, Listener, Stream};
 use crate::loading::{LoadingHandler, MakeBackend};
 use crate::{
@@ -26,6 +27,10 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Pause after a failed `accept`, so that a lack of file descriptors does not become a busy loop.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Replaces [`HANDSHAKE_TIMEOUT`] while new connections wait for the memory of a handshake.
+const SHORT_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Time between two checks whether there is memory for a new connection.
+const ROOM_CHECK: Duration = Duration::from_millis(5);
 /// Time for which the first clients wait, so that a fast start answers no request with `LOADING`.
 const FAST_START: Duration = Duration::from_millis(250);
 
@@ -102,6 +107,7 @@ impl Server {
 
         let settings = Settings::new(options);
         settings.fit_open_files(other_connections)?;
+        settings.warn_of_uncovered_connections();
 
         let has_ipv4 = tcp().any(|addr| addr.is_ipv4());
         let listen = |address| {
@@ -195,6 +201,8 @@ impl Server {
             loop {
                 clients.stats.measure_for_a_second().await;
                 clients.close_idle();
+                // A letter that exceeds the budget is counted before any mailbox has it.
+                clients.count_shared_memory();
             }
         });
         tasks
@@ -226,22 +234,14 @@ impl<B: Backend> Acceptor<B> {
     }
 
     async fn accept(&self, listener: &Listener, address: &Address) -> io::Result<()> {
-        let (mut stream, ends) = listener.accept().await?;
+        let (stream, ends) = listener.accept().await?;
         let clients = &self.clients;
-        let stats = &clients.stats;
-        stats.accepted.fetch_add(1, Ordering::Relaxed);
+        clients.stats.accepted.fetch_add(1, Ordering::Relaxed);
 
-        if stats.connected.load(Ordering::Acquire) >= clients.settings().max_connections() {
-            if !clients.close_unauthenticated() {
-                stats.rejected.fetch_add(1, Ordering::Relaxed);
-                // The send buffer of a new connection always has room for this error message.
-                let _ = stream
-                    .write_all(b"-ERR max number of clients reached\r\n")
-                    .await;
-                return Ok(());
-            }
-            // Let the closed connection release its file descriptor.
-            tokio::task::yield_now().await;
+        // Further connections wait in the queue of the operating system.
+        while !clients.can_accept() {
+            clients.close_unadmitted(SHORT_HANDSHAKE_TIMEOUT);
+            time::sleep(ROOM_CHECK).await;
         }
 
         let (peer, local) = match ends {
@@ -262,17 +262,22 @@ impl<B: Backend> Acceptor<B> {
     }
 
     fn spawn(&self, stream: Box<dyn Stream>, tls: Option<Arc<TlsAcceptor>>, client: Arc<Client>) {
-        let handler = LoadingHandler::new(Arc::clone(&client), Arc::clone(&self.make_backend));
+        let make_backend = Arc::clone(&self.make_backend);
 
         // The list needs the task's handle, so the task waits until its client is in the list.
         let (sender, receiver) = oneshot::channel::<ClientGuard>();
         let task = tokio::spawn(async move {
             let Ok(guard) = receiver.await else { return };
-            match Box::pin(handshake(stream, tls)).await {
-                Ok(stream) => Connection::new(stream, handler, &guard.client).run().await,
-                Err(error) => {
-                    tracing::debug!(peer = %guard.client.peer, %error, "TLS handshake failed");
-                }
+            let client = &guard.client;
+            let stream = match Box::pin(admit(stream, tls, client)).await {
+                Ok(stream) => stream,
+                Err(error) => return tracing::debug!(peer = %client.peer, %error, "not admitted"),
+            };
+
+            // The handler is a temporary, so that it takes no second place in this future.
+            let handler = || LoadingHandler::new(Arc::clone(client), make_backend);
+            if let Err(error) = Connection::new(stream, handler(), client).serve().await {
+                tracing::debug!(peer = %client.peer, %error, "connection closed");
             }
         });
 
@@ -282,16 +287,30 @@ impl<B: Backend> Acceptor<B> {
     }
 }
 
-async fn handshake(
-    stream: Box<dyn Stream>,
+/// Performs the TLS handshake, and takes one of the `maxclients` places. The handshake comes first,
+/// so that a refused client can read the error.
+async fn admit(
+    mut stream: Box<dyn Stream>,
     tls: Option<Arc<TlsAcceptor>>,
+    client: &Client,
 ) -> io::Result<Box<dyn Stream>> {
-    match tls {
-        None => Ok(stream),
-        Some(tls) => Ok(Box::new(
-            time::timeout(HANDSHAKE_TIMEOUT, tls.accept(stream)).await??,
-        )),
+    if let Some(tls) = tls {
+        let mut encrypted = time::timeout(HANDSHAKE_TIMEOUT, tls.accept(stream)).await??;
+        if client.clients.is_crowded() {
+            // By default, TLS buffers 64 KiB for a client that does not read.
+            let (_socket, session) = encrypted.get_mut();
+            session.set_buffer_limit(Some(MEMORY_UNIT_BYTES));
+        }
+        stream = Box::new(encrypted);
     }
+
+    if client.clients.admit(client.id()) {
+        return Ok(stream);
+    }
+    // The send buffer of a new connection always has room for this error message.
+    stream.write_all(TOO_MANY_CLIENTS).await?;
+    stream.shutdown().await?;
+    Err(io::Error::other("too many clients"))
 }
 
 /// A guard that keeps a client in the list until its task ends, is aborted, or panics.

@@ -80,7 +80,7 @@ impl Setting {
 
     fn in_options(self, options: &ClientOptions) -> i64 {
         match self {
-            Self::MaxClients => options.max_connections.into(),
+            Self::MaxClients => options.connection_limit().into(),
             Self::MaxMemory => options.max_memory.cast_signed(),
             Self::MaxDataSize => options.max_data_size.cast_signed(),
             Self::MaxMemoryPolicy => options.max_memory_policy as i64,
@@ -146,6 +146,8 @@ pub struct Settings {
     initial: [i64; Setting::ALL.len()],
     /// Number of connections that the program needs for other ports.
     other_connections: AtomicUsize,
+    /// See [`ClientOptions::covered_connections`].
+    covered_connections: usize,
     can_evict: AtomicBool,
     is_replicated: AtomicBool,
     memory: Arc<MemoryPool>,
@@ -159,6 +161,7 @@ impl Settings {
             values: initial.map(AtomicI64::new),
             initial,
             other_connections: 0.into(),
+            covered_connections: options.covered_connections(),
             can_evict: true.into(),
             is_replicated: false.into(),
             memory: MemoryPool::new(options.memory_budget().ceilings(Deployment::Standalone)),
@@ -294,6 +297,9 @@ impl Settings {
             setting.show(value)
         );
 
+        if setting == Setting::MaxClients {
+            self.warn_of_uncovered_connections();
+        }
         if setting == Setting::MaxMemory {
             self.resize_memory(value);
             let available = MemoryBudget::new(0).bytes;
@@ -302,6 +308,17 @@ impl Settings {
                     "the memory budget stays at the {available} bytes of the container or the machine: give it more memory, and restart the server"
                 );
             }
+        }
+    }
+
+    /// Logs a warning if the operator allows more connections than the memory budget covers.
+    pub(crate) fn warn_of_uncovered_connections(&self) {
+        let covered = self.covered_connections;
+        if self.max_connections() > covered {
+            tracing::warn!(
+                "maxclients is {}, but the memory budget covers only {covered} connections, so a full store can exceed it: lower --max-connections, or restart with a larger --max-memory",
+                self.max_connections()
+            );
         }
     }
 

@@ -140,7 +140,7 @@ impl Stats {
             gauge "kvs_connected_clients" "Number of connected Redis clients." = self.connected.load(Relaxed);
             gauge "kvs_client_memory_bytes" "Part of --max-client-memory-mib that is in use." = self.memory_bytes.load(Relaxed);
             counter "kvs_connections_rejected_total" "Redis clients refused because too many were connected." = self.rejected.load(Relaxed);
-            counter "kvs_clients_evicted_total" "Connections closed because clients used too much memory." = self.evicted.load(Relaxed);
+            counter "kvs_clients_evicted_total" "Connections closed or requests refused because clients used too much memory." = self.evicted.load(Relaxed);
             counter "kvs_auth_failures_total" "Wrong passwords from Redis clients." = self.auth_failures.load(Relaxed);
             counter "kvs_client_received_bytes_total" "Bytes received from Redis clients." = self.bytes_in.load(Relaxed);
             counter "kvs_client_sent_bytes_total" "Bytes sent to Redis clients." = self.bytes_out.load(Relaxed);

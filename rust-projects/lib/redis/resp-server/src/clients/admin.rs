@@ -252,10 +252,8 @@ impl Client {
             multi = session.queued_commands.map_or(-1, usize::cast_signed),
             watch = session.watched_keys,
             qbuf = self.memory_for(Memory::Requests) + self.memory_for(Memory::SlowRequests),
-            omem = self.memory_for(Memory::Replies)
-                + self.memory_for(Memory::Monitor)
-                + self.memory_for(Memory::Messages),
-            memory = self.memory_bytes(),
+            omem = self.memory_for(Memory::Replies) + self.backlog_bytes(),
+            memory = self.held_bytes(),
             cmd = command.as_deref().unwrap_or("NULL"),
             user = session.user_name(),
             redir = tracking.map_or(-1, Tracking::redirect_number),

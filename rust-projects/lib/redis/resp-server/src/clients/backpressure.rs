@@ -2,33 +2,45 @@
 //!
 //! The clients then wait, because their sockets fill up. If all connections waited in the middle of
 //! a request, none could finish it and free its memory. So one of them at a time has the
-//! *overdraft*, and reads on until its request is answered. If its client sends too slowly, it
-//! loses the overdraft, and its request no longer makes others wait.
+//! *overdraft*, and reads on until its request is answered.
+//!
+//! A client must wait for memory, but not for another client's network. A request that does not
+//! arrive in time is therefore *slow*: it neither waits nor makes others wait, and it is refused
+//! first if the memory runs out. Only while memory is scarce does a client that keeps sending get
+//! more time, because the others would have no room anyway.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
-/// Time for which a new overdraft is valid.
-const OVERDRAFT_TIME: Duration = Duration::from_secs(1);
-/// Each received byte extends the overdraft by this time, so a client must send 1 MB per second.
+/// Time that a client has to send a large request, once the server reads it.
+pub(super) const TRANSFER_TIME: Duration = Duration::from_millis(250);
+/// Additional time for each byte while memory is scarce, so a client must send 1 MB per second.
 const TIME_PER_BYTE: Duration = Duration::from_micros(1);
 
-/// The permission of one connection to read although the share is used up.
+/// A large request that is arriving or being executed, and is not slow.
 #[derive(Debug)]
-pub(crate) struct Overdraft {
-    _permit: OwnedSemaphorePermit,
-    /// The time at which the connection must give it up.
-    pub(crate) expires: Instant,
+pub(crate) struct Transfer {
+    overdraft: Option<OwnedSemaphorePermit>,
+    /// The time from which the request is slow, unless it has arrived.
+    pub(crate) deadline: Instant,
+    /// The most time that it can have left.
+    time: Duration,
+    /// The value of [`Backpressure::timeouts`] when the request began.
+    earlier_timeouts: u32,
 }
 
-impl Overdraft {
-    /// Extends the overdraft for these `received_bytes`.
+impl Transfer {
+    pub(crate) fn has_overdraft(&self) -> bool {
+        self.overdraft.is_some()
+    }
+
+    /// Postpones the deadline for these `received_bytes`.
     pub(crate) fn extend(&mut self, received_bytes: usize) {
-        let extended = self.expires + TIME_PER_BYTE * received_bytes as u32;
-        self.expires = extended.min(Instant::now() + OVERDRAFT_TIME);
+        let extended = self.deadline + TIME_PER_BYTE * received_bytes as u32;
+        self.deadline = extended.min(Instant::now() + self.time);
     }
 }
 
@@ -40,6 +52,8 @@ pub(crate) struct Backpressure {
     /// Notified when `bytes` has fallen to `max_bytes`.
     relieved: Notify,
     overdraft: Arc<Semaphore>,
+    /// Number of requests that became slow while they had the overdraft. It wraps around.
+    timeouts: AtomicU32,
 }
 
 impl Backpressure {
@@ -51,6 +65,7 @@ impl Backpressure {
             bytes: AtomicUsize::new(0),
             relieved: Notify::new(),
             overdraft: Arc::new(Semaphore::new(1)),
+            timeouts: AtomicU32::new(0),
         }
     }
 
@@ -70,9 +85,37 @@ impl Backpressure {
         self.bytes.load(Ordering::SeqCst) > self.max_bytes
     }
 
-    /// Waits until the requests fit into their share, or until it is this connection's turn to have
-    /// the overdraft.
-    pub(crate) async fn admit(&self) -> Option<Overdraft> {
+    /// Returns the state of a large request whose first bytes have arrived.
+    pub(crate) fn begin_transfer(&self) -> Transfer {
+        Transfer {
+            overdraft: None,
+            deadline: Instant::now() + TRANSFER_TIME,
+            time: TRANSFER_TIME,
+            earlier_timeouts: self.timeouts.load(Ordering::Relaxed),
+        }
+    }
+
+    /// Ends a transfer whose deadline has passed.
+    pub(crate) fn time_out(&self, transfer: Transfer) {
+        if let Some(_overdraft) = transfer.overdraft {
+            self.timeouts.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    /// Waits until the requests fit into their share, or until `transfer` has the overdraft. Then
+    /// renews its deadline.
+    pub(crate) async fn admit(&self, transfer: &mut Transfer) {
+        transfer.overdraft = self.wait_for_turn().await;
+
+        // Each timeout that the request has waited for halves its own time. So any number of
+        // stopped senders ahead of a client delay it by less than twice `TRANSFER_TIME`.
+        let timeouts = self.timeouts.load(Ordering::Relaxed);
+        let waited_for = timeouts.wrapping_sub(transfer.earlier_timeouts);
+        transfer.time = TRANSFER_TIME / 2_u32.saturating_pow(waited_for);
+        transfer.deadline = Instant::now() + transfer.time;
+    }
+
+    async fn wait_for_turn(&self) -> Option<OwnedSemaphorePermit> {
         let mut turn = std::pin::pin!(Arc::clone(&self.overdraft).acquire_owned());
         loop {
             // Create the future before the check, so that no notification is missed.
@@ -81,14 +124,28 @@ impl Backpressure {
                 return None;
             }
             tokio::select! {
-                permit = &mut turn => {
-                    return Some(Overdraft {
-                        _permit: permit.ok()?,
-                        expires: Instant::now() + OVERDRAFT_TIME,
-                    });
-                }
+                permit = &mut turn => return permit.ok(),
                 () = relieved => {}
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn stopped_senders_share_one_bounded_delay() {
+        let backpressure = Backpressure::new(0);
+        backpressure.update(0, 1);
+
+        let mut delay = Duration::ZERO;
+        for mut transfer in [(); 1000].map(|()| backpressure.begin_transfer()) {
+            backpressure.admit(&mut transfer).await;
+            delay += transfer.time;
+            backpressure.time_out(transfer);
+        }
+        assert!(delay < 2 * TRANSFER_TIME, "{delay:?}");
     }
 }

@@ -77,7 +77,7 @@ impl Clients {
             if let Some(user) = user.filter(|user| is_wanted(user)) {
                 let login = Login {
                     user,
-                    is_monitoring: client.monitor.is_on(),
+                    is_monitoring: client.is_monitoring(),
                     subscriptions: Vec::new(),
                     tracking_user: self.trackers.user_of(client.id()),
                     client,

@@ -1,12 +1,15 @@
 //! The list of open connections, and the memory budget that they share.
 //!
-//! Each connection reports the memory that it uses beyond its small, fixed buffers. Large requests
-//! wait for their turn ([`backpressure`]). If the sum exceeds the budget nevertheless, for example
-//! because a client does not read its replies, the server closes connections until the others fit:
-//! first those that have not authenticated, then the largest, and last those with CLIENT NO-EVICT.
-//! Redis has a similar limit, `maxmemory-clients`. The other connections pause until the closed
-//! ones have freed their memory. This cannot deadlock, because closing a connection does not wait
-//! for its client.
+//! A connection has a [fixed cost](ClientOptions::connection_bytes), which `maxclients` bounds, and
+//! reports the memory that it uses beyond that. Large requests wait for their turn
+//! ([`backpressure`]). If the sum exceeds the budget nevertheless, the server *evicts* clients until
+//! the others fit, as Redis does at `maxmemory-clients`:
+//!
+//! - If most of a client's memory holds commands that are not executed yet, its connection drops
+//!   them, and answers with an error.
+//! - Any other client is closed, for example one that does not read its replies. The other
+//!   connections pause until it has freed its memory. This cannot deadlock, because closing a
+//!   connection does not wait for its client.
 
 mod admin;
 mod backpressure;
@@ -39,16 +42,16 @@ use crate::runtime::log_limit::LogLimit;
 use crate::settings::Setting;
 use crate::state::SessionSummary;
 use crate::{ClientOptions, Reloading, Settings, Stats};
-use backpressure::Backpressure;
+use backpressure::{Backpressure, TRANSFER_TIME};
 use mailbox::Mailbox;
-use monitor::{Monitor, Monitors};
+use monitor::Monitors;
 use slowlog::SlowLog;
 use subscribers::Subscribers;
 use survey::Surveys;
 use tracking::Trackers;
 use waiters::WaitState;
 
-pub(crate) use backpressure::Overdraft;
+pub(crate) use backpressure::Transfer;
 pub use subscriber_counts::CensusReport;
 pub(crate) use survey::{Query, invalid_query};
 pub use waiters::Waiters;
@@ -57,6 +60,14 @@ pub(crate) use waiters::{SlotGuard, Waiter};
 /// Memory is rounded down to a multiple of this size. So a connection with small requests and
 /// replies takes no lock.
 pub(crate) const MEMORY_UNIT_BYTES: usize = 16 << 10;
+/// Replaces [`MEMORY_UNIT_BYTES`] for the buffers of a [crowded](Clients::is_crowded) server.
+const CROWDED_UNIT_BYTES: usize = 1 << 10;
+/// Approximate memory of a small command while the backend has it, in bytes.
+const COMMAND_BYTES: usize = 512;
+/// Memory of a TLS handshake if the client sends the longest possible message, in bytes.
+const HANDSHAKE_BYTES: usize = 80 << 10;
+/// Number of connections beyond `maxclients` that can wait for their error at a time.
+const MAX_REFUSALS: usize = 64;
 /// The value of [`Client::idle_since_ms`] while the server does not wait for the client.
 const NOT_IDLE: u64 = u64::MAX;
 
@@ -69,13 +80,16 @@ pub enum Memory {
     SlowRequests,
     /// Replies that are computed but not sent.
     Replies,
-    /// State of the handler, such as an open transaction and watched keys.
+    /// The commands that an open transaction has queued.
+    Transaction,
+    /// Other state of the handler, such as watched keys and a running transaction.
     Session,
-    /// Lines of MONITOR that the connection has not taken yet.
-    Monitor,
-    /// Messages and invalidations that the connection has not taken yet.
-    Messages,
+    /// The queue of letters, without the letters themselves.
+    Mailbox,
 }
+
+/// The memory that a connection can free by answering with an error.
+const UNEXECUTED: [Memory; 3] = [Memory::Requests, Memory::SlowRequests, Memory::Transaction];
 
 /// The turn of a connection when the budget is exceeded. No connection is exempt, because all
 /// others pause until the memory is free.
@@ -114,8 +128,16 @@ pub struct Clients {
     list: Mutex<List>,
     /// Notified when the memory of all connections fits into the budget again.
     memory_freed: Notify,
-    /// The memory of all connections in the server's pool.
+    /// The budget of all connections together, in bytes.
+    max_bytes: usize,
+    /// The part of it that is in use, in the server's pool.
     memory: Reservation,
+    /// The fixed costs of the connections in the server's pool.
+    fixed_costs: Reservation,
+    /// Memory of the letters in all mailboxes, in bytes.
+    shared_bytes: AtomicUsize,
+    /// Number of requests that the backends have, without the first one of each connection.
+    pipelined: AtomicUsize,
     pub(crate) backpressure: Backpressure,
 }
 
@@ -123,6 +145,10 @@ pub struct Clients {
 struct List {
     /// The connections by id.
     entries: BTreeMap<u64, Entry>,
+    /// Number of entries that are admitted.
+    admitted: usize,
+    /// The part of [`Clients::shared_bytes`] that the total includes.
+    counted_shared_bytes: usize,
     eviction_log: LogLimit,
 }
 
@@ -130,6 +156,8 @@ struct List {
 struct Entry {
     client: Arc<Client>,
     task: AbortHandle,
+    /// True while the client has one of the `maxclients` places.
+    is_admitted: bool,
     /// True once the client has finished the TLS handshake and sent the password, if the server
     /// requires them.
     is_authenticated: bool,
@@ -141,6 +169,37 @@ impl Entry {
         self.client.is_closing.store(true, Ordering::Relaxed);
         self.task.abort();
     }
+
+    /// Returns true if an error reply to the client would free most of its memory.
+    fn can_refuse(&self) -> bool {
+        let client = &self.client;
+        let unexecuted: usize = UNEXECUTED.map(|it| client.memory_for(it)).iter().sum();
+        self.is_authenticated && !client.is_executing() && unexecuted > client.held_bytes() / 2
+    }
+
+    /// Returns a key by which the connection to evict first is the greatest.
+    fn eviction_rank(&self, now: Duration) -> impl Ord + use<> {
+        let client = &self.client;
+        let is_unprotected = self.eviction_order == EvictionOrder::BySize;
+        let silence = client.silence_if_slow(now).filter(|_| self.can_refuse());
+
+        // A request that is being executed frees its memory without the help of its client.
+        let bytes = client.held_bytes();
+        let lasting_bytes = if client.is_executing() {
+            client.memory_for(Memory::Replies) + client.backlog_bytes()
+        } else {
+            bytes
+        };
+
+        let class = (!self.is_authenticated, is_unprotected, silence);
+        (class, lasting_bytes, bytes)
+    }
+}
+
+/// Rounds `bytes` down to a multiple of `unit`, which is a power of two.
+#[inline]
+fn round_down(bytes: usize, unit: usize) -> usize {
+    bytes & !(unit - 1)
 }
 
 /// Returns a random number that is not suitable as a secret.
@@ -160,7 +219,11 @@ impl Clients {
         crate::resident_memory::follow(&settings);
 
         Self {
+            max_bytes: options.client_memory_bytes(),
             memory: settings.memory().reserve(Part::Clients),
+            fixed_costs: settings.memory().reserve(Part::Clients),
+            shared_bytes: AtomicUsize::new(0),
+            pipelined: AtomicUsize::new(0),
             backpressure: Backpressure::new(options.client_memory_bytes()),
             options,
             settings,
@@ -187,7 +250,41 @@ impl Clients {
 
     /// Returns true while all connections together use more memory than the budget allows.
     pub fn is_budget_exceeded(&self) -> bool {
-        self.stats.memory_bytes.load(Ordering::SeqCst) > self.options.client_memory_bytes()
+        self.stats.memory_bytes.load(Ordering::SeqCst) > self.max_bytes
+    }
+
+    /// Returns true if the budget may not suffice for one more request of the maximum size.
+    pub(crate) fn is_memory_scarce(&self) -> bool {
+        self.stats.memory_bytes.load(Ordering::Relaxed) > self.max_bytes / 2
+    }
+
+    /// Returns true if so many clients are connected that their small buffers, of up to two
+    /// [units](MEMORY_UNIT_BYTES) each, could take an eighth of the budget. Connections then count
+    /// these buffers too, and free them after each use, which costs some time.
+    #[inline]
+    pub(crate) fn is_crowded(&self) -> bool {
+        self.stats.connected.load(Ordering::Relaxed) * 2 * MEMORY_UNIT_BYTES > self.max_bytes / 8
+    }
+
+    /// Returns how many commands a connection may take at once. A parsed command is many times as
+    /// large as its bytes, so those of a crowded server share a quarter of the budget.
+    #[inline]
+    pub(crate) fn max_commands(&self) -> usize {
+        if !self.is_crowded() {
+            return usize::MAX;
+        }
+        let all = self.max_bytes / 4 / COMMAND_BYTES;
+        1 + all.saturating_sub(self.pipelined.load(Ordering::Relaxed))
+    }
+
+    /// Returns the size from which a buffer counts, and a request is large, in bytes.
+    #[inline]
+    pub(crate) fn buffer_unit_bytes(&self) -> usize {
+        if self.is_crowded() {
+            CROWDED_UNIT_BYTES
+        } else {
+            MEMORY_UNIT_BYTES
+        }
     }
 
     /// Waits until the memory of all connections fits into the budget.
@@ -207,18 +304,26 @@ impl Clients {
         let entry = Entry {
             client,
             task,
+            is_admitted: false,
             is_authenticated: false,
             eviction_order: EvictionOrder::BySize,
         };
         let mut list = self.list.lock();
         list.entries.insert(entry.client.id, entry);
         self.stats.connected.fetch_add(1, Ordering::AcqRel);
+        self.count_fixed_costs(&list);
     }
 
     /// Removes a connection whose task has ended, and returns its memory to the budget.
     pub(crate) fn remove(&self, client: &Client) {
+        client.is_closing.store(true, Ordering::Relaxed);
+        client.discard_letters();
+        client.set_executing(0);
+
         let mut list = self.list.lock();
-        if list.entries.remove(&client.id).is_some() {
+        if let Some(entry) = list.entries.remove(&client.id) {
+            list.admitted -= usize::from(entry.is_admitted);
+            self.count_fixed_costs(&list);
             self.update_total(&mut list, client.memory_bytes(), 0);
             self.backpressure
                 .update(client.memory_for(Memory::Requests), 0);
@@ -226,6 +331,55 @@ impl Clients {
                 self.last_closed.notify_one();
             }
         }
+    }
+
+    fn count_fixed_costs(&self, list: &List) {
+        let bytes = list.entries.len() * self.options.connection_bytes();
+        self.fixed_costs.resize(bytes as u64);
+    }
+
+    /// Returns true if there is memory for one more connection that is not admitted yet.
+    pub(crate) fn can_accept(&self) -> bool {
+        let list = self.list.lock();
+        let places = self.settings.max_connections();
+        let free_bytes = places.saturating_sub(list.admitted) * self.options.connection_bytes();
+        list.entries.len() - list.admitted < MAX_REFUSALS + free_bytes / HANDSHAKE_BYTES
+    }
+
+    /// Closes the connections that are older than `age`, but not admitted.
+    pub(crate) fn close_unadmitted(&self, age: Duration) {
+        let now = coarse_time();
+        let is_late = |entry: &&Entry| !entry.is_admitted && entry.client.connected_at + age < now;
+        let list = self.list.lock();
+        list.entries.values().filter(is_late).for_each(Entry::close);
+    }
+
+    /// Gives the connection `id` one of the `maxclients` places, if necessary that of the oldest
+    /// client that has not authenticated. Returns false if there is none.
+    pub(crate) fn admit(&self, id: u64) -> bool {
+        let list = &mut *self.list.lock();
+        if list.admitted >= self.settings.max_connections() {
+            self.stats.rejected.fetch_add(1, Ordering::Relaxed);
+            let mut entries = list.entries.values_mut();
+            let Some(oldest) = entries.find(|it| it.is_admitted && !it.is_authenticated) else {
+                return false;
+            };
+            oldest.is_admitted = false;
+            oldest.client.interrupt(usize::MAX);
+            list.admitted -= 1;
+        }
+
+        if let Some(entry) = list.entries.get_mut(&id) {
+            entry.is_admitted = true;
+            entry.is_authenticated = !self.requires_password();
+            list.admitted += 1;
+        }
+        true
+    }
+
+    pub(crate) fn is_admitted(&self, id: u64) -> bool {
+        let list = self.list.lock();
+        list.entries.get(&id).is_some_and(|entry| entry.is_admitted)
     }
 
     /// Returns the settings that CONFIG SET can change.
@@ -332,66 +486,92 @@ impl Clients {
         }
     }
 
-    /// Closes the oldest connection that has not authenticated. Returns false if there is none.
-    pub(crate) fn close_unauthenticated(&self) -> bool {
-        let list = self.list.lock();
-        let mut entries = list.entries.values();
-        let Some(oldest) =
-            entries.find(|entry| !entry.is_authenticated && !entry.client.is_closing())
-        else {
-            return false;
-        };
-        oldest.close();
-        true
+    /// Changes the memory of the letters by `bytes`.
+    fn add_shared_memory(&self, bytes: isize) {
+        let bytes = bytes.cast_unsigned();
+        let before = self.shared_bytes.fetch_add(bytes, Ordering::Relaxed);
+        if before / MEMORY_UNIT_BYTES != before.wrapping_add(bytes) / MEMORY_UNIT_BYTES {
+            self.count_shared_memory();
+        }
+    }
+
+    /// Brings the total up to date with the letters. Evicts clients if it exceeds the budget.
+    pub(crate) fn count_shared_memory(&self) {
+        let mut list = self.list.lock();
+        let new = round_down(self.shared_bytes.load(Ordering::Relaxed), MEMORY_UNIT_BYTES);
+        let old = std::mem::replace(&mut list.counted_shared_bytes, new);
+        self.update_total(&mut list, old, new);
+    }
+
+    /// Records that `client` now uses `bytes` for `purpose`. Returns the previous number.
+    fn replace_memory(&self, client: &Client, purpose: Memory, bytes: usize) -> usize {
+        let old = client.memory[purpose as usize].swap(bytes, Ordering::Relaxed);
+        if purpose == Memory::Requests {
+            self.backpressure.update(old, bytes);
+        }
+        old
     }
 
     /// Records that memory of a connection has changed from `old` to `new` bytes.
     fn update_total(&self, list: &mut List, old: usize, new: usize) {
         // The caller has locked `list`, so the total cannot change between the load and the store.
         let before = self.stats.memory_bytes.load(Ordering::Relaxed);
-        let after = before - old + new;
+        let mut after = before - old + new;
+        if after > self.max_bytes {
+            after = self.evict(list, after);
+        }
         self.stats.memory_bytes.store(after, Ordering::SeqCst);
         self.memory.resize(after as u64);
 
-        if after > self.options.client_memory_bytes() {
-            self.evict(list);
-        } else if before > self.options.client_memory_bytes() {
+        if before > self.max_bytes && after <= self.max_bytes {
             self.memory_freed.notify_waiters();
         }
     }
 
-    /// Closes connections until the memory of the others fits into the budget.
-    fn evict(&self, list: &mut List) {
-        let size = |entry: &Entry| entry.client.memory_bytes();
+    /// Evicts clients until the memory of the others fits into the budget. Returns `total_bytes`
+    /// without the memory of the refused commands.
+    fn evict(&self, list: &mut List, mut total_bytes: usize) -> usize {
+        // Other clients may share the backlog of a closed one. Its removal then evicts the next.
         let newest_first = list.entries.values().rev();
-        let mut open: Vec<_> = newest_first
-            .filter(|entry| size(entry) > 0 && !entry.client.is_closing())
-            .collect();
-        let mut used: usize = open.iter().copied().map(size).sum();
+        let (closing, mut open): (Vec<_>, Vec<_>) = newest_first
+            .filter(|entry| entry.client.held_bytes() > 0)
+            .partition(|entry| entry.client.is_closing());
+        let mut closing_bytes: usize = closing.iter().map(|it| it.client.held_bytes()).sum();
 
-        // Connections are closed from the end of the list, and `true` sorts after `false`. The sort
-        // is stable, so the oldest of equal connections is closed first.
-        open.sort_by_key(|entry| {
-            let is_unprotected = entry.eviction_order == EvictionOrder::BySize;
-            (!entry.is_authenticated, is_unprotected, size(entry))
-        });
+        // Clients are evicted from the end of the list. The sort is stable, so the oldest of equal
+        // ones is evicted first.
+        let now = coarse_time();
+        open.sort_by_cached_key(|entry| entry.eviction_rank(now));
 
-        while used > self.options.client_memory_bytes()
+        while total_bytes > self.max_bytes + closing_bytes
             && let Some(entry) = open.pop()
         {
-            let bytes = size(entry);
-            used -= bytes;
+            let client = &entry.client;
+            let bytes = client.held_bytes();
+            let action = if entry.can_refuse() {
+                // The connection frees this memory before it reads on, so no other has to pause.
+                let refused = UNEXECUTED.map(|purpose| self.replace_memory(client, purpose, 0));
+                let refused_bytes = refused.iter().sum();
+                total_bytes -= refused_bytes;
+                client.interrupt(refused_bytes);
+                "refused a request"
+            } else {
+                closing_bytes += bytes;
+                entry.close();
+                "closed a connection"
+            };
+
             let total = self.stats.evicted.fetch_add(1, Ordering::Relaxed) + 1;
-            entry.close();
             if list.eviction_log.allows(Instant::now()) {
                 tracing::warn!(
-                    peer = %entry.client.peer,
+                    peer = %client.peer,
                     bytes,
                     total,
-                    "closed a connection because clients use too much memory: check this client, or raise --max-client-memory-mib"
+                    "{action} because clients use too much memory: check this client, or raise --max-client-memory-mib"
                 );
             }
         }
+        total_bytes
     }
 }
 
@@ -414,8 +594,12 @@ pub struct Client {
     /// The [`coarse_time`] at which the client connected.
     pub(crate) connected_at: Duration,
     pub(crate) last_activity: Mutex<Activity>,
-    pub(crate) monitor: Monitor,
-    pub(crate) mailbox: Mutex<Mailbox>,
+    is_monitoring: AtomicBool,
+    mailbox: Mutex<Mailbox>,
+    /// Memory of the letters in the mailbox, in bytes. Other clients may share them.
+    backlog_bytes: AtomicUsize,
+    /// The same for the payloads in the connection's output.
+    pub(crate) unsent_shared_bytes: AtomicUsize,
     /// True if the mailbox is not empty. Other clients need not take its lock.
     pub(crate) has_mail: AtomicBool,
     pub(crate) wait_state: Mutex<WaitState>,
@@ -425,6 +609,12 @@ pub struct Client {
     pub(crate) closes_after_reply: AtomicBool,
     /// See [`Client::begin_user_change`].
     pub(crate) is_changing_users: AtomicBool,
+    /// See [`Client::take_interrupt`].
+    interrupt: AtomicUsize,
+    /// Notified when `interrupt` is set.
+    pub(crate) interrupted: Notify,
+    /// Number of this client's requests that the backend has.
+    executing: AtomicUsize,
     /// True if the task was aborted. It may not have ended yet.
     is_closing: AtomicBool,
     /// The [`coarse_time`] since which the server waits for the client.
@@ -452,13 +642,18 @@ impl Client {
                 time: coarse_time(),
                 session: SessionSummary::default(),
             }),
-            monitor: Monitor::default(),
+            is_monitoring: AtomicBool::new(false),
             mailbox: Mutex::default(),
+            backlog_bytes: AtomicUsize::new(0),
+            unsent_shared_bytes: AtomicUsize::new(0),
             has_mail: AtomicBool::new(false),
             wait_state: Mutex::default(),
             has_event: Notify::new(),
             closes_after_reply: AtomicBool::new(false),
             is_changing_users: AtomicBool::new(false),
+            interrupt: AtomicUsize::new(0),
+            interrupted: Notify::new(),
+            executing: AtomicUsize::new(0),
             is_closing: AtomicBool::new(false),
             idle_since_ms: AtomicU64::new(NOT_IDLE),
             memory: Default::default(),
@@ -507,23 +702,51 @@ impl Client {
     }
 
     /// Reports that the connection now uses `bytes` for `purpose`. If the budget is then exceeded,
-    /// closes connections, possibly this one.
+    /// evicts clients, possibly this one.
+    #[inline]
     pub fn set_memory(&self, purpose: Memory, bytes: usize) {
-        let bytes = bytes - bytes % MEMORY_UNIT_BYTES;
-        let counted = &self.memory[purpose as usize];
-        if counted.load(Ordering::Relaxed) == bytes {
+        self.set_rounded_memory(purpose, round_down(bytes, MEMORY_UNIT_BYTES));
+    }
+
+    /// Works like [`Client::set_memory`] for a buffer that the client can keep in use.
+    #[inline]
+    pub(crate) fn set_buffer_memory(&self, purpose: Memory, bytes: usize) {
+        self.set_rounded_memory(purpose, round_down(bytes, self.clients.buffer_unit_bytes()));
+    }
+
+    #[inline]
+    fn set_rounded_memory(&self, purpose: Memory, bytes: usize) {
+        if self.memory_for(purpose) != bytes {
+            self.change_memory(purpose, bytes);
+        }
+    }
+
+    fn change_memory(&self, purpose: Memory, bytes: usize) {
+        // Memory that is about to be dropped must not cause another eviction.
+        if self.interrupt.load(Ordering::Relaxed) > 0 && UNEXECUTED.contains(&purpose) {
             return;
         }
 
         let mut list = self.clients.list.lock();
         // Another thread may report a reply after the connection has ended.
         if list.entries.contains_key(&self.id) {
-            let old = counted.swap(bytes, Ordering::Relaxed);
+            let old = self.clients.replace_memory(self, purpose, bytes);
             self.clients.update_total(&mut list, old, bytes);
-            if purpose == Memory::Requests {
-                self.clients.backpressure.update(old, bytes);
-            }
         }
+    }
+
+    /// Returns once how many bytes of commands the connection must drop, because the client was
+    /// evicted or has lost its place. It must do so before it reads on.
+    #[inline]
+    pub(crate) fn take_interrupt(&self) -> Option<usize> {
+        let is_set = self.interrupt.load(Ordering::Relaxed) > 0;
+        is_set.then(|| self.interrupt.swap(0, Ordering::Relaxed))
+    }
+
+    fn interrupt(&self, bytes: usize) {
+        self.interrupt.store(bytes, Ordering::Relaxed);
+        self.interrupted.notify_one();
+        self.has_event.notify_one();
     }
 
     /// See [`Clients::is_budget_exceeded`].
@@ -552,6 +775,40 @@ impl Client {
 
     pub(crate) fn is_closing(&self) -> bool {
         self.is_closing.load(Ordering::Relaxed)
+    }
+
+    /// Records that the backend now has this number of the client's `requests`.
+    #[inline]
+    pub(crate) fn set_executing(&self, requests: usize) {
+        let before = self.executing.load(Ordering::Relaxed);
+        self.executing.store(requests, Ordering::Relaxed);
+
+        let change = requests.max(1).wrapping_sub(before.max(1));
+        if change != 0 {
+            self.clients.pipelined.fetch_add(change, Ordering::Relaxed);
+        }
+    }
+
+    fn is_executing(&self) -> bool {
+        self.executing.load(Ordering::Relaxed) > 0
+    }
+
+    /// Returns the time for which the client has sent nothing, if its request is slow or if it has
+    /// paused between two requests.
+    fn silence_if_slow(&self, now: Duration) -> Option<Duration> {
+        let idle_since = Duration::from_millis(self.idle_since_ms.load(Ordering::Relaxed));
+        let silence = now.saturating_sub(idle_since);
+        (self.memory_for(Memory::SlowRequests) > 0 || silence > TRANSFER_TIME).then_some(silence)
+    }
+
+    fn backlog_bytes(&self) -> usize {
+        self.backlog_bytes.load(Ordering::Relaxed)
+            + self.unsent_shared_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Returns the memory that stays allocated for this client, in bytes, shared or not.
+    fn held_bytes(&self) -> usize {
+        self.memory_bytes() + self.backlog_bytes()
     }
 
     pub(crate) fn memory_for(&self, purpose: Memory) -> usize {
@@ -631,39 +888,56 @@ pub(crate) mod tests {
     }
 
     #[tokio::test]
-    async fn monitor_that_does_not_read_is_closed() {
+    async fn monitors_share_their_lines() {
+        let (clients, all) = four_clients(1);
+        all[1..].iter().for_each(|it| it.set_monitoring(true));
+        let mut session = crate::Session::new(0);
+        let args = vec![bytes::Bytes::from(vec![b'x'; 1000]); 100];
+        session.last_command = commands::Command::parse(&["PING".into()])
+            .ok()
+            .map(|it| it.id());
+
+        for _ in 0..5 {
+            all[0].record_command(&session, &args);
+        }
+        assert!(closing(&clients).is_empty());
+
+        for _ in 0..20 {
+            all[0].record_command(&session, &args);
+        }
+        assert!(!closing(&clients).is_empty());
+    }
+
+    #[tokio::test]
+    async fn slow_request_is_refused_before_a_larger_one() {
         let (clients, all) = four_clients(10);
-        for _ in 0..11 {
-            assert!(closing(&clients).is_empty());
-            all[1].add_monitor_line(&vec![0; MIB].into());
-        }
-        assert_eq!(closing(&clients), [1]);
+        all[1].set_memory(Memory::SlowRequests, 3 * MIB);
+        all[2].set_memory(Memory::Requests, 8 * MIB);
+
+        assert!(all[1].take_interrupt().is_some() && all[2].take_interrupt().is_none());
+        assert!(closing(&clients).is_empty() && !clients.is_budget_exceeded());
     }
 
     #[tokio::test]
-    async fn monitor_copies_its_lines_in_small_parts() {
-        let (_, all) = four_clients(10);
-        let lines = [1, 2].map(|byte| vec![byte; MIB]);
-        lines
-            .iter()
-            .for_each(|line| all[1].add_monitor_line(&line[..].into()));
-        for line in lines {
-            let mut output = Vec::new();
-            all[1].take_monitor_lines(&mut output);
-            assert!(output == line);
-        }
-        assert_eq!(all[1].memory_bytes(), 0);
+    async fn open_transaction_is_refused_before_a_running_one() {
+        let (clients, all) = four_clients(10);
+        all[1].set_executing(1);
+        all[1].set_memory(Memory::Session, 8 * MIB);
+        all[2].set_memory(Memory::Transaction, 3 * MIB);
+
+        assert_eq!(all[2].take_interrupt(), Some(3 * MIB));
+        assert!(closing(&clients).is_empty());
     }
 
     #[tokio::test]
-    async fn closed_monitors_free_their_lines_at_once() {
-        let (clients, all) = four_clients(12);
-        for _ in 0..12 {
-            all.iter()
-                .for_each(|it| it.add_monitor_line(&vec![0; MIB].into()));
-        }
-        assert_eq!(closing(&clients).len(), 3);
-        assert!(!all[0].is_budget_exceeded());
+    async fn pipelines_of_a_crowded_server_share_their_memory() {
+        let (clients, all) = four_clients(16);
+        let _crowd = Vec::from_iter((4..1000).map(|id| connect(&clients, id)));
+
+        all[1].set_executing(clients.max_commands());
+        assert_eq!(clients.max_commands(), 1);
+        clients.remove(&all[1]);
+        assert!(clients.max_commands() > 1000);
     }
 
     #[tokio::test]

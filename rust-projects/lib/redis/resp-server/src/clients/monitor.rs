@@ -1,25 +1,18 @@
 //! MONITOR: sends a line about each command of the server to the clients that asked for it.
 //!
-//! A command never waits for a monitor. The unsent lines of a monitor count towards the memory
-//! budget. All monitors share one copy of each line, because the
-//! allocator would keep several times the size of many growing buffers.
+//! A command never waits for a monitor: the lines go to its [mailbox](super::mailbox).
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use tokio::sync::Notify;
 
+use super::mailbox::Content;
+use crate::Client;
 use crate::state::Session;
-use crate::{Client, Memory};
 
-/// Memory for one element of the queue of unsent lines, in bytes.
-const LINE_OVERHEAD_BYTES: usize = 32;
-/// Size from which a connection copies no further lines into its output, in bytes.
-const OUTPUT_BYTES: usize = 64 << 10;
 /// Limits of a line: number of arguments, and bytes per argument.
 const MAX_ARGUMENTS: usize = 128;
 const MAX_ARGUMENT_BYTES: usize = 1024;
@@ -30,26 +23,6 @@ pub(crate) struct Monitors {
     list: Mutex<Vec<Arc<Client>>>,
     /// True if the list is not empty. Commands read this flag, so that they usually need no lock.
     exist: AtomicBool,
-}
-
-/// The part of a connection that receives the lines of MONITOR.
-#[derive(Debug, Default)]
-pub(crate) struct Monitor {
-    is_on: AtomicBool,
-    unsent: Mutex<Unsent>,
-    pub(crate) line_added: Notify,
-}
-
-#[derive(Debug, Default)]
-struct Unsent {
-    lines: VecDeque<Arc<[u8]>>,
-    bytes: usize,
-}
-
-impl Monitor {
-    pub(crate) fn is_on(&self) -> bool {
-        self.is_on.load(Ordering::Relaxed)
-    }
 }
 
 impl Client {
@@ -64,68 +37,33 @@ impl Client {
 
         let monitors = &self.clients.monitors;
         if monitors.exist.load(Ordering::Relaxed) {
-            let line = self.monitor_line(session, args).into();
+            let line = Content::MonitorLine(self.monitor_line(session, args));
+            let letter = self.clients.letter(line);
             for monitor in monitors.list.lock().iter() {
-                monitor.add_monitor_line(&line);
+                monitor.add_letter(Arc::clone(&letter));
             }
         }
     }
 
+    pub(crate) fn is_monitoring(&self) -> bool {
+        self.is_monitoring.load(Ordering::Relaxed)
+    }
+
     /// Starts or stops sending the lines of MONITOR to this client.
     pub(crate) fn set_monitoring(self: &Arc<Self>, is_on: bool) {
-        if self.monitor.is_on() == is_on {
+        if self.is_monitoring() == is_on {
             return;
         }
 
         let monitors = &self.clients.monitors;
         let mut list = monitors.list.lock();
-        self.monitor.is_on.store(is_on, Ordering::Relaxed);
+        self.is_monitoring.store(is_on, Ordering::Relaxed);
         if is_on {
             list.push(Arc::clone(self));
         } else {
             list.retain(|other| other.id() != self.id());
-            self.discard_monitor_lines();
         }
         monitors.exist.store(!list.is_empty(), Ordering::Relaxed);
-    }
-
-    /// Moves the oldest unsent lines of this client to `output`.
-    pub(crate) fn take_monitor_lines(&self, output: &mut Vec<u8>) {
-        let mut unsent = self.monitor.unsent.lock();
-        while output.len() < OUTPUT_BYTES
-            && let Some(line) = unsent.lines.pop_front()
-        {
-            unsent.bytes -= line.len() + LINE_OVERHEAD_BYTES;
-            output.extend_from_slice(&line);
-        }
-
-        if unsent.lines.is_empty() {
-            *unsent = Unsent::default();
-        } else {
-            self.monitor.line_added.notify_one();
-        }
-        self.set_memory(Memory::Monitor, unsent.bytes);
-    }
-
-    fn discard_monitor_lines(&self) {
-        let mut unsent = self.monitor.unsent.lock();
-        *unsent = Unsent::default();
-        self.set_memory(Memory::Monitor, 0);
-    }
-
-    pub(crate) fn add_monitor_line(&self, line: &Arc<[u8]>) {
-        if self.is_closing() {
-            // Free the lines now. Until the task ends, the other monitors can fill the budget many
-            // times.
-            self.discard_monitor_lines();
-            return;
-        }
-
-        let mut unsent = self.monitor.unsent.lock();
-        unsent.lines.push_back(Arc::clone(line));
-        unsent.bytes += line.len() + LINE_OVERHEAD_BYTES;
-        self.set_memory(Memory::Monitor, unsent.bytes);
-        self.monitor.line_added.notify_one();
     }
 
     /// Returns a line such as `+1700000000.000001 [0 127.0.0.1:50000] "GET" "key"`.

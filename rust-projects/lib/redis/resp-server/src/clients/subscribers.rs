@@ -16,6 +16,7 @@ use commands::messages::{Message, MessageKind};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use super::mailbox::Content;
 use super::subscriber_counts::SubscriberCounts;
 use crate::state::SubscriptionKind;
 use crate::{Client, Clients};
@@ -139,17 +140,22 @@ impl Table {
 
     fn deliver(&self, message: &Message) {
         // All subscribers share one copy. The original keeps the other posted messages alive.
-        let mut copy = None;
+        let mut payload = None;
         for (kind, name, audience) in self.matching(message.kind, &message.channel) {
+            let Some(Client { clients, .. }) = audience.clients.values().next().map(Arc::as_ref)
+            else {
+                continue;
+            };
+
+            let payload = payload.get_or_insert_with(|| clients.share(&message.payload));
+            let letter = clients.letter(Content::Message {
+                kind,
+                name: name.clone(),
+                channel: Bytes::copy_from_slice(&message.channel),
+                payload: payload.clone(),
+            });
             for client in audience.clients.values() {
-                let copy = copy.get_or_insert_with(|| {
-                    Arc::new(Message {
-                        kind: message.kind,
-                        channel: Bytes::copy_from_slice(&message.channel),
-                        payload: Bytes::copy_from_slice(&message.payload),
-                    })
-                });
-                client.add_message(kind, name, Arc::clone(copy));
+                client.add_letter(Arc::clone(&letter));
             }
         }
     }
@@ -195,12 +201,12 @@ impl Clients {
         for (kind, name, audience) in table.matching(MessageKind::Plain, channel.as_bytes()) {
             for client in audience.clients.values() {
                 if let Some(payload) = payload(client) {
-                    let message = Message {
-                        kind: MessageKind::Plain,
+                    client.add_letter(client.clients.letter(Content::Message {
+                        kind,
+                        name: name.clone(),
                         channel: channel.into(),
-                        payload: payload.into(),
-                    };
-                    client.add_message(kind, name, Arc::new(message));
+                        payload: client.clients.share(payload.as_bytes()),
+                    }));
                 }
             }
         }
@@ -287,26 +293,34 @@ impl Clients {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Memory;
     use crate::clients::tests::four_clients;
+    use crate::output::Output;
+    use crate::state::Session;
 
     #[tokio::test]
-    async fn subscriber_that_does_not_read_is_closed() {
-        for (budget_mib, messages) in [(10, 10), (1000, 33)] {
-            let (clients, all) = four_clients(budget_mib);
-            let message = Message {
-                kind: MessageKind::Plain,
-                channel: "news".into(),
-                payload: vec![0; 1 << 20].into(),
-            };
-            clients.add_subscription(1, SubscriptionKind::Pattern, &"n*".into());
-            all[1].set_memory(Memory::Session, 16 << 10);
-            for _ in 0..messages {
-                assert!(!all[1].is_closing());
-                clients.post(message.encode().into());
-                clients.deliver_posted();
-            }
-            assert!(all[1].is_closing());
+    async fn only_subscribers_that_do_not_read_are_closed() {
+        let (clients, all) = four_clients(10);
+        let message = Message {
+            kind: MessageKind::Plain,
+            channel: "news".into(),
+            payload: vec![0; 1 << 20].into(),
+        };
+        for id in 1..=3 {
+            clients.add_subscription(id, SubscriptionKind::Pattern, &"n*".into());
         }
+
+        for _ in 0..11 {
+            assert!(!all.iter().any(|client| client.is_closing()));
+            clients.post(message.encode().into());
+            clients.deliver_posted();
+            all[3].take_messages(&Session::new(3), &mut Output::default(), false);
+        }
+
+        // The memory is free only when both slow subscribers are gone.
+        for slow in &all[1..=2] {
+            assert!(slow.is_closing());
+            clients.remove(slow);
+        }
+        assert!(!all[3].is_closing() && !clients.is_budget_exceeded());
     }
 }

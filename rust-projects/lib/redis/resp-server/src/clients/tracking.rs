@@ -20,6 +20,7 @@ use parking_lot::Mutex;
 use resp::Reply;
 use storage::Op;
 
+use super::mailbox::{Content, Letter};
 use crate::state::{Invalidation, Session, Tracking, TrackingMode};
 use crate::{Client, Clients, parse};
 
@@ -58,9 +59,17 @@ struct Tracker {
 }
 
 impl Tracker {
-    fn send(&self, invalidation: Invalidation) {
-        self.client
-            .add_invalidation(invalidation, self.options.redirect);
+    fn letter(&self, invalidation: Invalidation) -> Arc<Letter> {
+        let clients = &self.client.clients;
+        clients.letter(Content::Invalidation(invalidation))
+    }
+
+    fn send(&self, letter: Arc<Letter>) {
+        let clients = &self.client.clients;
+        self.client.add_letter(match self.options.redirect {
+            Some(to) => clients.letter(Content::Redirected { to, letter }),
+            None => letter,
+        });
     }
 }
 
@@ -132,8 +141,9 @@ impl Table {
         }
     }
 
-    /// Ends a registration, and tells its client to drop the key.
-    fn invalidate(&mut self, read: (Bytes, u64)) {
+    /// Ends a registration, and tells its client to drop the key. All readers of the key share
+    /// `letter`.
+    fn invalidate(&mut self, read: (Bytes, u64), letter: &mut Option<Arc<Letter>>) {
         self.reads.remove(&read);
         let (key, id) = read;
         self.read_bytes -= REGISTRATION_BYTES + key.len();
@@ -142,7 +152,8 @@ impl Table {
         if let Some(tracker) = self.trackers.get(&id)
             && tracker.options.mode != TrackingMode::Broadcast
         {
-            tracker.send(Invalidation::Keys(vec![key]));
+            let new = || tracker.letter(Invalidation::Keys(vec![key]));
+            tracker.send(Arc::clone(letter.get_or_insert_with(new)));
         }
     }
 
@@ -150,7 +161,7 @@ impl Table {
         self.reads.clear();
         self.read_bytes = 0;
         for tracker in self.trackers.values() {
-            tracker.send(Invalidation::All);
+            tracker.send(tracker.letter(Invalidation::All));
         }
     }
 
@@ -161,8 +172,9 @@ impl Table {
             // A client that is not told keeps the key in its cache, so it stays registered.
             let others = readers.filter(|(_, id)| !changes.are_own(*id, &key));
 
+            let mut letter = None;
             for read in Vec::from_iter(others.cloned()) {
-                self.invalidate(read);
+                self.invalidate(read, &mut letter);
             }
         }
     }
@@ -171,19 +183,29 @@ impl Table {
     fn broadcast(&self, changes: &Changes<'_>) {
         let mut batches = BTreeMap::<_, Vec<Bytes>>::new();
         for &key in changes.counts.keys() {
-            for (prefix, ids) in prefixes_of(key, &self.prefixes) {
+            for (prefix, _) in prefixes_of(key, &self.prefixes) {
                 let key = Bytes::copy_from_slice(key);
-                for &id in ids {
-                    let user = &self.trackers[&id].user;
-                    if user.iter().all(|user| user.may_read(&key)) && !changes.are_own(id, &key) {
-                        batches.entry((id, prefix)).or_default().push(key.clone());
-                    }
-                }
+                batches.entry(prefix).or_default().push(key);
             }
         }
 
-        for ((id, _), keys) in batches {
-            self.trackers[&id].send(Invalidation::Keys(keys));
+        for (prefix, keys) in batches {
+            // The clients that get all these keys share one letter.
+            let mut shared = None;
+            for &id in &self.prefixes[prefix] {
+                let tracker = &self.trackers[&id];
+                let is_shown = |key: &&Bytes| {
+                    tracker.user.iter().all(|user| user.may_read(key)) && !changes.are_own(id, key)
+                };
+                let shown = keys.iter().filter(is_shown);
+                let new = || tracker.letter(Invalidation::Keys(shown.clone().cloned().collect()));
+
+                match shown.clone().count() {
+                    0 => {}
+                    count if count < keys.len() => tracker.send(new()),
+                    _ => tracker.send(Arc::clone(shared.get_or_insert_with(new))),
+                }
+            }
         }
     }
 
@@ -195,7 +217,7 @@ impl Table {
                 break;
             };
             self.eviction_cursor = next.clone();
-            self.invalidate(next);
+            self.invalidate(next, &mut None);
         }
     }
 }
@@ -329,7 +351,7 @@ impl Client {
     /// Registers the client for the next change of each key. Call it before the keys are read, and
     /// do not call [`Client::take_messages`] before the replies are in the output.
     pub(crate) fn track<'a>(&self, keys: impl Iterator<Item = &'a Bytes>) {
-        let max_bytes = self.clients.options.client_memory_bytes() / BUDGET_DIVISOR;
+        let max_bytes = self.clients.max_bytes / BUDGET_DIVISOR;
 
         let mut table = self.clients.trackers.table.lock();
         for key in keys {

@@ -33,6 +33,7 @@ mod transaction;
 use bytes::Bytes;
 use commands::arguments::unknown_command;
 use commands::{Command, CommandKind};
+use executor::Budget;
 use resp::Reply;
 
 use crate::state::{ReplyMode, Session};
@@ -42,14 +43,14 @@ pub use server::ServerInfo;
 pub use topology::{Endpoint, Topology};
 
 impl Session {
-    /// Checks one request, which begins with the command's name. Queues it after MULTI, up to
-    /// `max_transaction_bytes`.
+    /// Checks one request, which begins with the command's name. Queues it after MULTI, within
+    /// `budget`.
     #[inline]
     pub(crate) fn admit<'a>(
         &mut self,
         args: &'a [Bytes],
         host: &dyn ServerInfo,
-        max_transaction_bytes: usize,
+        budget: &Budget,
     ) -> Admitted<'a> {
         self.expire_caching();
         self.is_silent = self.reply_mode != ReplyMode::On;
@@ -77,7 +78,7 @@ impl Session {
         if let Some(transaction) = &mut self.transaction
             && command.can_be_queued()
         {
-            let reply = transaction.queue(args, max_transaction_bytes);
+            let reply = transaction.queue(args, budget);
             self.anticipate_caching(&command);
             return Admitted::Reply(reply);
         }

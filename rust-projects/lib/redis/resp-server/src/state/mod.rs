@@ -125,16 +125,16 @@ impl Session {
         }
     }
 
-    /// Returns the approximate memory for the open transaction, the subscriptions and the tracked
-    /// prefixes, in bytes.
+    /// Returns the approximate memory for the subscriptions and the tracked prefixes, in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
+        let tracking = self.tracking.as_ref();
+        self.subscriptions.bytes + tracking.map_or(0, |tracking| tracking.prefix_bytes)
+    }
+
+    /// Returns the approximate memory for the open transaction, in bytes.
+    pub(crate) fn queued_bytes(&self) -> usize {
         let transaction = self.transaction.as_ref();
         transaction.map_or(0, |open| open.queued_bytes)
-            + self.subscriptions.bytes
-            + self
-                .tracking
-                .as_ref()
-                .map_or(0, |tracking| tracking.prefix_bytes)
     }
 
     /// Returns the selected database.

@@ -1,6 +1,7 @@
 //! The queue of a transaction between MULTI and EXEC.
 
 use bytes::Bytes;
+use executor::Budget;
 use resp::Reply;
 
 /// Approximate memory that a queued argument takes in addition to its content, in bytes.
@@ -20,16 +21,16 @@ impl Transaction {
         self.requests.len()
     }
 
-    /// Queues a request for EXEC. Marks the transaction as failed if it would take more than
-    /// `max_bytes`.
-    pub(crate) fn queue(&mut self, args: &[Bytes], max_bytes: usize) -> Reply {
+    /// Queues a request for EXEC. Marks the transaction as failed if it would take more memory than
+    /// `budget` allows for its changes.
+    pub(crate) fn queue(&mut self, args: &[Bytes], budget: &Budget) -> Reply {
         let bytes: usize = args
             .iter()
             .map(|arg| arg.len() + ARGUMENT_OVERHEAD_BYTES)
             .sum();
-        if self.queued_bytes + bytes > max_bytes {
+        if self.queued_bytes + bytes > budget.limits.batch_bytes {
             self.fail();
-            return too_large(max_bytes);
+            return too_large(budget);
         }
 
         // EXEC never runs a failed transaction, so its requests need not be kept.
@@ -46,11 +47,13 @@ impl Transaction {
     pub(crate) fn fail(&mut self) {
         self.has_failed = true;
         self.requests = Vec::new();
+        self.queued_bytes = 0;
     }
 }
 
-fn too_large(max_bytes: usize) -> Reply {
+fn too_large(budget: &Budget) -> Reply {
     Reply::error(format!(
-        "ERR the transaction takes more than {max_bytes} bytes"
+        "ERR the transaction takes more than {} bytes: send fewer commands at a time{}",
+        budget.limits.batch_bytes, budget.advice
     ))
 }

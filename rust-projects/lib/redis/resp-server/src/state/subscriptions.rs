@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use commands::glob::Pattern;
-use commands::messages::Message;
 use resp::Reply;
 
 use super::Session;
@@ -71,21 +70,21 @@ impl Session {
         self.subscriptions.bytes > 0
     }
 
-    /// Returns `message` as the client gets it for its subscription `name`; `None` if that
-    /// subscription has ended.
-    pub(crate) fn notification(
+    /// Returns the parts before the payload of a message on `channel`, as the client gets it for
+    /// its subscription `name`; `None` if that subscription has ended.
+    pub(crate) fn message_header(
         &self,
         kind: SubscriptionKind,
         name: &Bytes,
-        message: &Message,
-    ) -> Option<Reply> {
+        channel: &Bytes,
+    ) -> Option<Vec<Reply>> {
         let name = self.subscriptions.names[kind as usize].get(name)?;
         let mut parts = match kind {
             SubscriptionKind::Channel => vec![Reply::bulk("message")],
             SubscriptionKind::Pattern => vec![Reply::bulk("pmessage"), Reply::Bulk(name.clone())],
             SubscriptionKind::Shard => vec![Reply::bulk("smessage")],
         };
-        parts.extend([message.channel.clone(), message.payload.clone()].map(Reply::Bulk));
-        Some(Reply::Push(parts))
+        parts.push(Reply::Bulk(channel.clone()));
+        Some(parts)
     }
 }

@@ -196,10 +196,12 @@ impl Session {
     }
 
     /// Returns `invalidation` as the client gets it; `None` if it would look like a reply.
-    pub(crate) fn invalidation(&self, invalidation: Invalidation) -> Option<Reply> {
+    pub(crate) fn invalidation(&self, invalidation: &Invalidation) -> Option<Reply> {
         let is_resp3 = self.protocol == Protocol::Resp3;
         let keys = match invalidation {
-            Invalidation::Keys(keys) => Reply::Array(keys.into_iter().map(Reply::Bulk).collect()),
+            Invalidation::Keys(keys) => {
+                Reply::Array(keys.iter().cloned().map(Reply::Bulk).collect())
+            }
             Invalidation::All => Reply::Null,
             Invalidation::BrokenRedirect(id) => {
                 let id = Reply::Integer(id.cast_signed());

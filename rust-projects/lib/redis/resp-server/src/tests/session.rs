@@ -64,9 +64,12 @@ fn refusal_closes_the_connection_if_later_commands_depend_on_the_refused_one() {
     let closes = |earlier, refused| {
         let mut session = Session::new(1);
         let host = TestBackend::new(&Store::new());
-        session.admit(&words(earlier), &host, 0);
+        session.admit(&words(earlier), &host, &host.budget);
         session.refuse_next(Reply::error("CLUSTERDOWN"));
-        matches!(session.admit(&words(refused), &host, 0), Admitted::Close(_))
+        matches!(
+            session.admit(&words(refused), &host, &host.budget),
+            Admitted::Close(_)
+        )
     };
     for line in [
         "MULTI",

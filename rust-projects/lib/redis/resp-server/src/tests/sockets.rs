@@ -1,13 +1,15 @@
 //! Tests with clients that write a whole pipeline before they read the first reply.
 
 use std::future::{pending, ready};
-use std::io::{ErrorKind, Read, Write};
+use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use command_line::secrets;
+use commands::messages::{Message, MessageKind};
 use resp::{Limits, Protocol, Reply, encode_request};
 
 use super::support::{Store, TestBackend};
@@ -34,11 +36,33 @@ fn start_on(
     secrets::write_new(&path, b"secret").unwrap();
     let options = ClientOptions {
         port: Some(0),
-        max_connections,
+        max_connections: Some(max_connections),
         password_file: requires_password.then_some(path),
         ..ClientOptions::default()
     };
-    let server = Server::bind(&options, Limits::default(), Arc::default(), 0).unwrap();
+    serve(store, &options, Limits::default())
+}
+
+/// Starts a server whose clients share 16 MiB, and whose requests may have 9 MiB.
+fn start_small() -> (SocketAddr, Arc<Clients>) {
+    let options = ClientOptions {
+        port: Some(0),
+        max_client_memory_mib: Some(16),
+        ..ClientOptions::default()
+    };
+    let limits = Limits {
+        max_request_bytes: 9 << 20,
+        ..Limits::default()
+    };
+    serve(Store::new(), &options, limits)
+}
+
+fn serve(
+    store: Arc<Mutex<Store>>,
+    options: &ClientOptions,
+    limits: Limits,
+) -> (SocketAddr, Arc<Clients>) {
+    let server = Server::bind(options, limits, Arc::default(), 0).unwrap();
     let clients = Arc::clone(server.clients());
     let addr = server.tcp_addr().unwrap();
 
@@ -81,6 +105,115 @@ fn client_can_send_large_requests_before_it_reads_any_reply() {
     for _ in 0..REQUESTS {
         client.read_exact(&mut reply).unwrap();
         assert!(reply == expected, "another reply");
+    }
+}
+
+fn set_request(value_bytes: usize) -> Vec<u8> {
+    let mut request = Vec::new();
+    encode_request(&[&b"SET"[..], b"k", &vec![b'x'; value_bytes]], &mut request);
+    request
+}
+
+/// Writes all `requests`, and then returns the lines of their replies.
+fn replies_to(mut client: TcpStream, requests: &[&[u8]]) -> Vec<String> {
+    client.write_all(&requests.concat()).unwrap();
+    client.shutdown(Shutdown::Write).unwrap();
+    BufReader::new(client).lines().map(Result::unwrap).collect()
+}
+
+#[test]
+fn oversized_request_gets_an_error_and_aborts_its_transaction() {
+    let requests: [&[u8]; 3] = [
+        b"MULTI\nSET a 1\n",
+        &set_request(40 << 20),
+        b"SET b 1\nEXEC\nDBSIZE\n",
+    ];
+    let replies = replies_to(connect(start_small().0), &requests);
+
+    assert!(
+        replies[2].contains("--max-client-memory-mib"),
+        "{replies:?}"
+    );
+    assert!(replies[4].starts_with("-EXECABORT"), "{replies:?}");
+    assert_eq!(replies[5..], [":0"]);
+}
+
+#[test]
+fn transaction_above_the_memory_budget_gets_an_error() {
+    let jobs = set_request(100_000).repeat(400);
+    let requests: [&[u8]; 3] = [b"MULTI\n", &jobs, b"EXEC\nDBSIZE\n"];
+    let mut replies = replies_to(connect(start_small().0), &requests);
+
+    replies.retain(|reply| reply != "+QUEUED");
+    assert!(
+        replies[1].contains("--max-client-memory-mib"),
+        "{replies:?}"
+    );
+    assert!(replies[2].starts_with("-EXECABORT"), "{replies:?}");
+    assert_eq!(replies[3..], [":0"]);
+}
+
+#[test]
+fn unread_pipeline_above_the_memory_budget_ends_with_an_error() {
+    let echo = format!("ECHO {}\n", "x".repeat(50_000));
+    let replies = replies_to(connect(start_small().0), &[echo.repeat(2000).as_bytes()]);
+    assert!(replies.last().unwrap().contains("--max-client-memory-mib"));
+}
+
+#[test]
+fn stopped_senders_give_their_memory_to_other_clients() {
+    let (addr, clients) = start_small();
+    let request = set_request(6 << 20);
+    let (start, end) = request.split_at(5 << 20);
+    let stopped = [(); 3].map(|()| connect(addr));
+    for mut client in &stopped {
+        client.write_all(start).unwrap();
+    }
+    test_support::wait_until("the three requests are slow", || {
+        let slow = |client: &Arc<crate::Client>| client.memory_for(crate::Memory::SlowRequests);
+        clients.open().iter().map(slow).sum::<usize>() >= 3 * start.len()
+    });
+
+    assert_eq!(replies_to(connect(addr), &[&set_request(2 << 20)]), ["+OK"]);
+
+    let replies = stopped.map(|client| replies_to(client, &[end, b"PING\n"]));
+    assert!(replies.iter().all(|it| it[1..] == ["+PONG"]), "{replies:?}");
+    assert!(
+        replies
+            .concat()
+            .concat()
+            .contains("--max-client-memory-mib")
+    );
+}
+
+#[test]
+fn message_counts_once_for_all_its_subscribers() {
+    let (addr, clients) = start_small();
+    let mut subscribers = [(); 20].map(|()| test_support::connect(addr.port()));
+    for subscriber in &mut subscribers {
+        test_support::call(subscriber, &["SUBSCRIBE", "news"]);
+    }
+
+    // The sockets cannot hold the large message.
+    let payloads = [
+        "small".into(),
+        Bytes::from(vec![b'x'; VALUE_BYTES]),
+        "last".into(),
+    ];
+    for payload in payloads.clone() {
+        let message = Message {
+            kind: MessageKind::Plain,
+            channel: "news".into(),
+            payload,
+        };
+        clients.post(message.encode().into());
+    }
+
+    let message = |payload| ["message".into(), "news".into(), payload].map(Reply::Bulk);
+    for subscriber in &mut subscribers {
+        for payload in payloads.clone() {
+            assert!(subscriber.receive().unwrap() == Reply::Array(message(payload).into()));
+        }
     }
 }
 
@@ -198,7 +331,7 @@ fn client_beyond_the_connection_limit_gets_an_error() {
 #[test]
 fn clients_without_the_password_do_not_use_up_the_connections() {
     let (addr, _) = start_with(2, true);
-    let mut unauthenticated = connect(addr);
+    let unauthenticated = connect(addr);
     let authenticate = || {
         let mut client = connect(addr);
         client.write_all(b"AUTH secret\r\n").unwrap();
@@ -208,14 +341,11 @@ fn clients_without_the_password_do_not_use_up_the_connections() {
         client
     };
     let clients = [authenticate(), authenticate()];
-    assert_eq!(
-        unauthenticated.read(&mut [0]).unwrap(),
-        0,
-        "it is disconnected"
-    );
-    let mut text = String::new();
-    connect(addr).read_to_string(&mut text).unwrap();
-    assert_eq!(text, "-ERR max number of clients reached\r\n");
+    for mut refused in [unauthenticated, connect(addr)] {
+        let mut text = String::new();
+        refused.read_to_string(&mut text).unwrap();
+        assert_eq!(text, "-ERR max number of clients reached\r\n");
+    }
     drop(clients);
 }
 
