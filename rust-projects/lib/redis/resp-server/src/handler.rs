@@ -73,6 +73,7 @@ impl<B: Backend> ClientHandler<B> {
         let Some(name) = requests.parser.skip_request(&mut requests.input) else {
             return;
         };
+        requests.error = None;
         requests.fit();
 
         // The session needs only the name, to abort a transaction or its WATCH. Copy it, because it

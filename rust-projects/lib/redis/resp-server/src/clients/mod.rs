@@ -722,12 +722,12 @@ impl Client {
     }
 
     fn change_memory(&self, purpose: Memory, bytes: usize) {
+        let mut list = self.clients.list.lock();
         // Memory that is about to be dropped must not cause another eviction.
         if self.interrupt.load(Ordering::Relaxed) > 0 && UNEXECUTED.contains(&purpose) {
             return;
         }
 
-        let mut list = self.clients.list.lock();
         // Another thread may report a reply after the connection has ended.
         if list.entries.contains_key(&self.id) {
             let old = self.clients.replace_memory(self, purpose, bytes);
