@@ -361,11 +361,7 @@ impl<'a, B: Backend> Connection<'a, B> {
     /// evicted meanwhile.
     #[cold]
     async fn wait_for_room(&mut self) -> bool {
-        if self
-            .transfer
-            .as_deref()
-            .is_some_and(Transfer::has_overdraft)
-        {
+        if self.transfer.as_ref().is_some_and(|it| it.has_overdraft()) {
             return true;
         }
 

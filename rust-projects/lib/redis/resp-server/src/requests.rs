@@ -55,8 +55,13 @@ impl Requests {
 
     /// Returns the maximum number of bytes for one read.
     pub(crate) fn read_limit(&self) -> usize {
+        let clients = &self.client.clients;
         if self.is_restricted {
             UNAUTHENTICATED_READ_BYTES
+        } else if clients.backpressure.is_congested() {
+            // Read little of the next request, because it would keep its memory while it waits.
+            let bytes = self.parser.missing_bytes(&self.input) + clients.buffer_unit_bytes();
+            bytes.min(MAX_ARGUMENT_READ_BYTES)
         } else {
             MAX_ARGUMENT_READ_BYTES
         }
