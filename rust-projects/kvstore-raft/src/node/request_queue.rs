@@ -43,6 +43,9 @@ const CLIENTS: Limit = Limit {
     count: 16_384,
     bytes: 32 << 20,
 };
+/// Maximum number of writes among these. The replica refuses writes beyond its window, which also
+/// holds the node's own.
+const MAX_WRITES: usize = replica::WINDOW as usize / 4 * 3;
 /// Limits on peers' messages that the node's thread has not taken from the queue yet.
 const PEERS: Limit = Limit {
     count: 4096,
@@ -525,7 +528,7 @@ impl NodeHandle {
 
     /// Lets the leader execute a request. The replies count towards the memory of `client`.
     pub(crate) async fn write(&self, request: Request, client: Option<Arc<Client>>) -> Answer {
-        let bytes = request.size();
+        let bytes = request.size().max(self.clients.limit().bytes / MAX_WRITES);
         let write = |sender| NodeRequest::Write(request, ResponseSender { client, ..sender });
         self.admit(Consistency::Write, bytes, write).await
     }
@@ -749,6 +752,19 @@ mod tests {
             state(&mut pin!(inbox.write(request(100_000), None))).await;
         }
         assert_eq!(std::iter::from_fn(|| incoming.try_next()).count(), 5);
+    }
+
+    #[tokio::test]
+    async fn writes_beyond_the_window_of_the_replica_wait() {
+        let (inbox, incoming) = NodeHandle::new();
+        let mut context = std::task::Context::from_waker(std::task::Waker::noop());
+        for _ in 0..replica::WINDOW {
+            let write = tokio::task::unconstrained(inbox.write(request(1), None));
+            assert!(pin!(write).poll(&mut context).is_pending());
+        }
+
+        let queued = std::iter::from_fn(|| incoming.try_next()).count();
+        assert_eq!(queued, MAX_WRITES);
     }
 
     #[test]
