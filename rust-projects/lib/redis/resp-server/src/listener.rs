@@ -183,9 +183,18 @@ pub(crate) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {
     /// Holds back the last bytes of further writes until the shutdown, so that they arrive in one
     /// TCP segment with the end of the stream. Does nothing where `TCP_CORK` is unavailable.
     fn cork(&self) {}
+
+    /// Returns the socket if this is a TCP connection without TLS.
+    fn as_tcp(&self) -> Option<&TcpStream> {
+        None
+    }
 }
 
 impl Stream for TcpStream {
+    fn as_tcp(&self) -> Option<&TcpStream> {
+        Some(self)
+    }
+
     #[cfg(target_os = "linux")]
     fn cork(&self) {
         // After a failure, the end of the stream merely arrives a moment later.

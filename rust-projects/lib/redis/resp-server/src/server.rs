@@ -27,9 +27,9 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Pause after a failed `accept`, so that a lack of file descriptors does not become a busy loop.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Replaces [`HANDSHAKE_TIMEOUT`] while new connections wait for the memory of a handshake.
-const SHORT_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
-/// Time between two checks whether there is memory for a new connection.
+/// Time for the first byte of a handshake while new connections wait for room.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Time between two checks whether there is room for a new connection.
 const ROOM_CHECK: Duration = Duration::from_millis(5);
 /// Time for which the first clients wait, so that a fast start answers no request with `LOADING`.
 const FAST_START: Duration = Duration::from_millis(250);
@@ -240,7 +240,7 @@ impl<B: Backend> Acceptor<B> {
 
         // Further connections wait in the queue of the operating system.
         while !clients.can_accept() {
-            clients.close_unadmitted(SHORT_HANDSHAKE_TIMEOUT);
+            clients.close_silent(SILENCE_TIMEOUT);
             time::sleep(ROOM_CHECK).await;
         }
 
@@ -295,7 +295,16 @@ async fn admit(
     client: &Client,
 ) -> io::Result<Box<dyn Stream>> {
     if let Some(tls) = tls {
+        // A silent client must not hold a permit.
+        if let Some(socket) = stream.as_tcp() {
+            time::timeout(HANDSHAKE_TIMEOUT, socket.readable()).await??;
+        }
+
+        client.is_in_handshake.store(true, Ordering::Relaxed);
+        let _permit = client.clients.handshakes.acquire().await;
         let mut encrypted = time::timeout(HANDSHAKE_TIMEOUT, tls.accept(stream)).await??;
+        client.is_in_handshake.store(false, Ordering::Relaxed);
+
         if client.clients.is_crowded() {
             // By default, TLS buffers 64 KiB for a client that does not read.
             let (_socket, session) = encrypted.get_mut();

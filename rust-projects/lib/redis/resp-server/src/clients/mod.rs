@@ -35,7 +35,7 @@ use executor::coarse_time;
 use parking_lot::Mutex;
 use storage::Op;
 use storage::pool::{Part, Reservation};
-use tokio::sync::{Notify, SetOnce};
+use tokio::sync::{Notify, Semaphore, SetOnce};
 use tokio::task::AbortHandle;
 
 use crate::runtime::log_limit::LogLimit;
@@ -139,6 +139,8 @@ pub struct Clients {
     /// Number of requests that the backends have, without the first one of each connection.
     pipelined: AtomicUsize,
     pub(crate) backpressure: Backpressure,
+    /// One permit for each TLS handshake that the budget allows at a time.
+    pub(crate) handshakes: Semaphore,
 }
 
 #[derive(Debug, Default)]
@@ -225,6 +227,7 @@ impl Clients {
             shared_bytes: AtomicUsize::new(0),
             pipelined: AtomicUsize::new(0),
             backpressure: Backpressure::new(options.client_memory_bytes()),
+            handshakes: Semaphore::new(options.client_memory_bytes() / HANDSHAKE_BYTES),
             options,
             settings,
             limits,
@@ -338,20 +341,28 @@ impl Clients {
         self.fixed_costs.resize(bytes as u64);
     }
 
-    /// Returns true if there is memory for one more connection that is not admitted yet.
+    /// Returns true if there is room for one more connection that is not admitted yet.
     pub(crate) fn can_accept(&self) -> bool {
         let list = self.list.lock();
-        let places = self.settings.max_connections();
-        let free_bytes = places.saturating_sub(list.admitted) * self.options.connection_bytes();
-        list.entries.len() - list.admitted < MAX_REFUSALS + free_bytes / HANDSHAKE_BYTES
+        list.entries.len() < self.settings.max_connections().max(list.admitted) + MAX_REFUSALS
     }
 
-    /// Closes the connections that are older than `age`, but not admitted.
-    pub(crate) fn close_unadmitted(&self, age: Duration) {
+    /// Closes the connections that are older than `age`, but neither admitted nor in a handshake.
+    pub(crate) fn close_silent(&self, age: Duration) {
         let now = coarse_time();
-        let is_late = |entry: &&Entry| !entry.is_admitted && entry.client.connected_at + age < now;
+        let is_silent = |Entry {
+                             is_admitted,
+                             client,
+                             ..
+                         }: &&Entry| {
+            let is_in_handshake = client.is_in_handshake.load(Ordering::Relaxed);
+            !is_admitted && !is_in_handshake && client.connected_at + age < now
+        };
         let list = self.list.lock();
-        list.entries.values().filter(is_late).for_each(Entry::close);
+        list.entries
+            .values()
+            .filter(is_silent)
+            .for_each(Entry::close);
     }
 
     /// Gives the connection `id` one of the `maxclients` places, if necessary that of the oldest
@@ -594,6 +605,8 @@ pub struct Client {
     /// The [`coarse_time`] at which the client connected.
     pub(crate) connected_at: Duration,
     pub(crate) last_activity: Mutex<Activity>,
+    /// True from the first byte of a TLS handshake until its end.
+    pub(crate) is_in_handshake: AtomicBool,
     is_monitoring: AtomicBool,
     mailbox: Mutex<Mailbox>,
     /// Memory of the letters in the mailbox, in bytes. Other clients may share them.
@@ -642,6 +655,7 @@ impl Client {
                 time: coarse_time(),
                 session: SessionSummary::default(),
             }),
+            is_in_handshake: AtomicBool::new(false),
             is_monitoring: AtomicBool::new(false),
             mailbox: Mutex::default(),
             backlog_bytes: AtomicUsize::new(0),
