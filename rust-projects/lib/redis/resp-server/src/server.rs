@@ -297,7 +297,7 @@ async fn admit(
     if let Some(tls) = tls {
         // A silent client must not hold a permit.
         if let Some(socket) = stream.as_tcp() {
-            time::timeout(HANDSHAKE_TIMEOUT, socket.readable()).await??;
+            time::timeout(HANDSHAKE_TIMEOUT, socket.peek(&mut [0])).await??;
         }
 
         client.is_in_handshake.store(true, Ordering::Relaxed);
