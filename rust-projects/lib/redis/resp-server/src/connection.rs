@@ -221,6 +221,11 @@ impl<'a, B: Backend> Connection<'a, B> {
     #[inline]
     fn end_transfer(&mut self, purpose: Memory) {
         self.transfer = None;
+        self.count_requests_as(purpose);
+    }
+
+    #[inline]
+    fn count_requests_as(&mut self, purpose: Memory) {
         if purpose != self.request_memory {
             self.client.set_memory(self.request_memory, 0);
             self.request_memory = purpose;
@@ -345,10 +350,13 @@ impl<'a, B: Backend> Connection<'a, B> {
             }
         };
 
-        if let Some(transfer) = &mut self.transfer
-            && clients.is_memory_scarce()
-        {
+        if let Some(transfer) = &mut self.transfer {
             transfer.extend(received);
+            if clients.is_memory_scarce() {
+                self.count_requests_as(Memory::Requests);
+            } else if transfer.end_turn_if_due() {
+                self.count_requests_as(Memory::SlowRequests);
+            }
         }
         if self.requests.is_restricted {
             self.restricted_bytes += received;
@@ -519,8 +527,8 @@ impl<'a, B: Backend> Connection<'a, B> {
             // Ignore a timeout: the connection is closed anyway.
             let _ = time::timeout(LINGER_TIMEOUT, discard).await;
 
-            let has_received = input.limit() < LINGER_BYTES;
-            if !is_patient || !has_received {
+            let is_writing = LINGER_BYTES - input.limit() >= MEMORY_UNIT_BYTES as u64;
+            if !is_patient || !is_writing {
                 return Ok(());
             }
         }

@@ -5,9 +5,9 @@
 //! *overdraft*, and reads on until its request is answered.
 //!
 //! A client must wait for memory, but not for another client's network. A request that does not
-//! arrive in time is therefore *slow*: it neither waits nor makes others wait, and it is refused
-//! first if the memory runs out. Only while memory is scarce does a client that keeps sending get
-//! more time, because the others would have no room anyway.
+//! arrive within its turn is therefore *slow*: it neither waits nor makes others wait, and it is
+//! refused first if the memory runs out. But while memory is scarce, clients that keep sending take
+//! turns of any length, because there is no room for all their requests at once.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
@@ -17,15 +17,17 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
 /// Time that a client has to send a large request, once the server reads it.
 pub(super) const TRANSFER_TIME: Duration = Duration::from_millis(250);
-/// Additional time for each byte while memory is scarce, so a client must send 1 MB per second.
+/// Additional time for each byte, so a client *keeps sending* if it sends 1 MB per second.
 const TIME_PER_BYTE: Duration = Duration::from_micros(1);
 
-/// A large request that is arriving or being executed, and is not slow.
+/// A large request whose client keeps sending, or that is being executed.
 #[derive(Debug)]
 pub(crate) struct Transfer {
     overdraft: Option<OwnedSemaphorePermit>,
-    /// The time from which the request is slow, unless it has arrived.
+    /// The time at which the transfer ends, unless more bytes arrive.
     pub(crate) deadline: Instant,
+    /// The time until which others wait for the request even if memory is plentiful.
+    turn_end: Instant,
     /// The most time that it can have left.
     time: Duration,
     /// The value of [`Backpressure::timeouts`] when the request began.
@@ -41,6 +43,15 @@ impl Transfer {
     pub(crate) fn extend(&mut self, received_bytes: usize) {
         let extended = self.deadline + TIME_PER_BYTE * received_bytes as u32;
         self.deadline = extended.min(Instant::now() + self.time);
+    }
+
+    /// Passes the overdraft on and returns true if the request has had its turn.
+    pub(crate) fn end_turn_if_due(&mut self) -> bool {
+        let is_due = Instant::now() > self.turn_end;
+        if is_due {
+            self.overdraft = None;
+        }
+        is_due
     }
 }
 
@@ -87,9 +98,11 @@ impl Backpressure {
 
     /// Returns the state of a large request whose first bytes have arrived.
     pub(crate) fn begin_transfer(&self) -> Transfer {
+        let deadline = Instant::now() + TRANSFER_TIME;
         Transfer {
             overdraft: None,
-            deadline: Instant::now() + TRANSFER_TIME,
+            deadline,
+            turn_end: deadline,
             time: TRANSFER_TIME,
             earlier_timeouts: self.timeouts.load(Ordering::Relaxed),
         }
@@ -113,6 +126,7 @@ impl Backpressure {
         let waited_for = timeouts.wrapping_sub(transfer.earlier_timeouts);
         transfer.time = TRANSFER_TIME / 2_u32.saturating_pow(waited_for);
         transfer.deadline = Instant::now() + transfer.time;
+        transfer.turn_end = transfer.deadline;
     }
 
     async fn wait_for_turn(&self) -> Option<OwnedSemaphorePermit> {
@@ -134,6 +148,21 @@ impl Backpressure {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn sender_that_keeps_sending_does_not_shorten_the_next_turn() {
+        let backpressure = Backpressure::new(0);
+        backpressure.update(0, 1);
+        let [mut first, mut next] = [(); 2].map(|()| backpressure.begin_transfer());
+
+        backpressure.admit(&mut first).await;
+        first.turn_end -= 2 * TRANSFER_TIME;
+        assert!(first.end_turn_if_due());
+        backpressure.time_out(first);
+
+        backpressure.admit(&mut next).await;
+        assert_eq!(next.time, TRANSFER_TIME);
+    }
 
     #[tokio::test]
     async fn stopped_senders_share_one_bounded_delay() {
