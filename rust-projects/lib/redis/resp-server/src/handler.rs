@@ -83,12 +83,10 @@ impl<B: Backend> ClientHandler<B> {
         self.pipeline.session.refuse_next(error);
     }
 
-    /// Discards the queued commands of the transaction, and lets `error` be the next reply.
+    /// Discards the queued commands of the transaction. Its next command or EXEC gets `error`.
     pub(crate) fn fail_transaction(&mut self, error: Reply) {
-        let session = &mut self.pipeline.session;
-        if let Some(transaction) = &mut session.transaction {
-            transaction.fail();
-            session.refuse_next(error);
+        if let Some(transaction) = &mut self.pipeline.session.transaction {
+            transaction.evict(error);
         }
     }
 

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use resp::Reply;
 
 use super::{Admitted, Session};
+use crate::state::Transaction;
 
 impl Session {
     /// Notes that a WATCH has failed, so that the next EXEC aborts. A client that pipelines its
@@ -29,6 +30,10 @@ impl Session {
     pub(super) fn take_transaction(&mut self) -> Admitted<'static> {
         match self.transaction.take() {
             None => Admitted::Reply(Reply::error("ERR EXEC without MULTI")),
+            Some(Transaction {
+                unreported_error: Some(error),
+                ..
+            }) => self.abort_exec(&error),
             Some(transaction) if transaction.has_failed => self.unwatch(Reply::error(
                 "EXECABORT Transaction discarded because of previous errors.",
             )),
@@ -50,8 +55,13 @@ impl Session {
             return Admitted::Reply(reply);
         }
 
+        self.abort_exec(&reply)
+    }
+
+    /// Ends the transaction, and gives EXEC the `error` as the reason.
+    fn abort_exec<'a>(&mut self, error: &Reply) -> Admitted<'a> {
         self.transaction = None;
-        let reason = match &reply {
+        let reason = match error {
             Reply::Error(message) => message.strip_prefix("ERR ").unwrap_or(message),
             _ => "",
         };

@@ -13,6 +13,8 @@ pub(crate) struct Transaction {
     pub(crate) requests: Vec<Vec<Bytes>>,
     pub(crate) queued_bytes: usize,
     pub(crate) has_failed: bool,
+    /// The reason for a failure between two requests, until the client has been told.
+    pub(crate) unreported_error: Option<Box<Reply>>,
 }
 
 impl Transaction {
@@ -24,6 +26,10 @@ impl Transaction {
     /// Queues a request for EXEC. Marks the transaction as failed if it would take more memory than
     /// `budget` allows for its changes.
     pub(crate) fn queue(&mut self, args: &[Bytes], budget: &Budget) -> Reply {
+        if let Some(error) = self.unreported_error.take() {
+            return *error;
+        }
+
         let bytes: usize = args
             .iter()
             .map(|arg| arg.len() + ARGUMENT_OVERHEAD_BYTES)
@@ -41,6 +47,12 @@ impl Transaction {
             self.requests.push(copies.collect());
         }
         Reply::Simple("QUEUED".into())
+    }
+
+    /// Fails the transaction between two requests. Its next command or EXEC gets `error`.
+    pub(crate) fn evict(&mut self, error: Reply) {
+        self.fail();
+        self.unreported_error = Some(Box::new(error));
     }
 
     /// Marks the transaction as failed, so that EXEC refuses it.

@@ -89,6 +89,22 @@ fn refusal_closes_the_connection_if_later_commands_depend_on_the_refused_one() {
 }
 
 #[test]
+fn evicted_transaction_reports_the_reason_unless_it_is_discarded() {
+    let aborted = Reply::error("EXECABORT Transaction discarded because of: evicted");
+    for (command, reply) in [
+        ("GET a", Reply::error("ERR evicted")),
+        ("EXEC", aborted),
+        ("DISCARD", Reply::OK),
+    ] {
+        let mut client = Client::new(&Store::new(), 1);
+        client.send("MULTI; SET a 1");
+        let transaction = client.pipeline.session.transaction.as_mut().unwrap();
+        transaction.evict(Reply::error("ERR evicted"));
+        assert_eq!(client.send(command), reply, "{command}");
+    }
+}
+
+#[test]
 fn watch_that_was_refused_while_loading_aborts_one_transaction() {
     for (commands, reply) in [
         ("MULTI; SET a 1; EXEC", Reply::NullArray),
