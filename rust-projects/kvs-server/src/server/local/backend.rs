@@ -270,6 +270,9 @@ impl Backend for LocalBackend {
         if self.uncommitted.reply_bytes >= TURN_REPLY_BYTES || self.uncommitted.time >= TURN_TIME {
             return None;
         }
+        if self.store.host.engine.write_stall().is_some() {
+            return None;
+        }
 
         let _gate_guard = Arc::clone(&self.store.gate).try_read_owned().ok()?;
         let mut executed = Executed::default();
