@@ -353,7 +353,12 @@ impl<'a> SortedSet<'a> {
         }
 
         let keys = index_range(self.records(), cuts)?;
-        if self.len() >= LARGE_SET_LEN && !cuts.start.is_long() && !cuts.end.is_long() {
+        let is_large_range = || {
+            let mut inside = self.records().scan_keys(&keys, Direction::Forward);
+            inside.nth(MIN_ABANDONED_RECORDS as usize - 1).is_some()
+        };
+        let divides_group = cuts.start.is_long() || cuts.end.is_long();
+        if self.len() >= LARGE_SET_LEN && !divides_group && is_large_range() {
             let count = self
                 .rank(&cuts.end)?
                 .saturating_sub(self.rank(&cuts.start)?);
