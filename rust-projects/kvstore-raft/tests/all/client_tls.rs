@@ -75,6 +75,27 @@ fn call(client: &mut Tls, request: &[&[u8]]) -> Reply {
 }
 
 #[test]
+fn unfinished_handshakes_do_not_make_a_client_wait() {
+    let (cluster, files) = start("--max-client-memory-mib=16");
+    let ping = || call(&mut connect(&cluster, &files.ca, None), &[b"PING"]);
+    ping();
+
+    let strangers = [(); 300].map(|()| {
+        let mut stream = TcpStream::connect(("127.0.0.1", cluster.port(1))).unwrap();
+        stream.write_all(b"\x16").unwrap();
+        stream
+    });
+    assert_eq!(ping(), Reply::Simple("PONG".into()));
+
+    // The server did not have to close any of them first.
+    for mut stream in strangers {
+        stream.set_nonblocking(true).unwrap();
+        let error = stream.read(&mut [0]).unwrap_err();
+        assert_eq!(error.kind(), std::io::ErrorKind::WouldBlock);
+    }
+}
+
+#[test]
 fn node_with_client_tls_refuses_plain_connections() {
     let (cluster, files) = start("");
     let mut client = connect(&cluster, &files.ca, None);

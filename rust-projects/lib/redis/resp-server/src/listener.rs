@@ -14,6 +14,7 @@ use rustix::net::sockopt;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpSocket, TcpStream, UnixListener, UnixSocket, UnixStream};
 use tokio_rustls::server::TlsStream;
+use tokio_util::io::InspectReader;
 
 /// Number of connections that the operating system queues until they are accepted.
 const BACKLOG: i32 = 4096;
@@ -183,18 +184,9 @@ pub(crate) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {
     /// Holds back the last bytes of further writes until the shutdown, so that they arrive in one
     /// TCP segment with the end of the stream. Does nothing where `TCP_CORK` is unavailable.
     fn cork(&self) {}
-
-    /// Returns the socket if this is a TCP connection without TLS.
-    fn as_tcp(&self) -> Option<&TcpStream> {
-        None
-    }
 }
 
 impl Stream for TcpStream {
-    fn as_tcp(&self) -> Option<&TcpStream> {
-        Some(self)
-    }
-
     #[cfg(target_os = "linux")]
     fn cork(&self) {
         // After a failure, the end of the stream merely arrives a moment later.
@@ -204,10 +196,10 @@ impl Stream for TcpStream {
 
 impl Stream for UnixStream {}
 
-impl Stream for TlsStream<Box<dyn Stream>> {
+impl<F: FnMut(&[u8]) + Send> Stream for TlsStream<InspectReader<Box<dyn Stream>, F>> {
     fn cork(&self) {
         let (socket, _session) = self.get_ref();
-        socket.cork();
+        socket.get_ref().cork();
     }
 }
 

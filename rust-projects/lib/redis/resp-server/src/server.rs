@@ -12,8 +12,9 @@ use tokio::sync::{SetOnce, oneshot};
 use tokio::task::JoinSet;
 use tokio::time;
 use tokio_rustls::TlsAcceptor;
+use tokio_util::io::InspectReader;
 
-use crate::clients::MEMORY_UNIT_BYTES;
+use crate::clients::{MEMORY_UNIT_BYTES, Memory};
 use crate::connection::{Connection, TOO_MANY_CLIENTS};
 use crate::listener::{Bound, Listener, Stream};
 use crate::loading::{LoadingHandler, MakeBackend};
@@ -27,8 +28,6 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Pause after a failed `accept`, so that a lack of file descriptors does not become a busy loop.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Time for the first byte of a handshake while new connections wait for room.
-const SILENCE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Time between two checks whether there is room for a new connection.
 const ROOM_CHECK: Duration = Duration::from_millis(5);
 /// Time for which the first clients wait, so that a fast start answers no request with `LOADING`.
@@ -238,9 +237,9 @@ impl<B: Backend> Acceptor<B> {
         let clients = &self.clients;
         clients.stats.accepted.fetch_add(1, Ordering::Relaxed);
 
-        // Further connections wait in the queue of the operating system.
+        // Further connections wait in the queue of the operating system until a handshake ends or
+        // times out. Closing one would deny a burst of real clients their error message.
         while !clients.can_accept() {
-            clients.close_silent(SILENCE_TIMEOUT);
             time::sleep(ROOM_CHECK).await;
         }
 
@@ -292,25 +291,10 @@ impl<B: Backend> Acceptor<B> {
 async fn admit(
     mut stream: Box<dyn Stream>,
     tls: Option<Arc<TlsAcceptor>>,
-    client: &Client,
+    client: &Arc<Client>,
 ) -> io::Result<Box<dyn Stream>> {
     if let Some(tls) = tls {
-        // A silent client must not hold a permit.
-        if let Some(socket) = stream.as_tcp() {
-            time::timeout(HANDSHAKE_TIMEOUT, socket.peek(&mut [0])).await??;
-        }
-
-        client.is_in_handshake.store(true, Ordering::Relaxed);
-        let _permit = client.clients.handshakes.acquire().await;
-        let mut encrypted = time::timeout(HANDSHAKE_TIMEOUT, tls.accept(stream)).await??;
-        client.is_in_handshake.store(false, Ordering::Relaxed);
-
-        if client.clients.is_crowded() {
-            // By default, TLS buffers 64 KiB for a client that does not read.
-            let (_socket, session) = encrypted.get_mut();
-            session.set_buffer_limit(Some(MEMORY_UNIT_BYTES));
-        }
-        stream = Box::new(encrypted);
+        stream = time::timeout(HANDSHAKE_TIMEOUT, encrypt(stream, &tls, client)).await??;
     }
 
     if client.clients.admit(client.id()) {
@@ -320,6 +304,35 @@ async fn admit(
     stream.write_all(TOO_MANY_CLIENTS).await?;
     stream.shutdown().await?;
     Err(io::Error::other("too many clients"))
+}
+
+/// Performs the TLS handshake. Its messages count as the memory of an unauthenticated client.
+async fn encrypt(
+    stream: Box<dyn Stream>,
+    tls: &TlsAcceptor,
+    client: &Arc<Client>,
+) -> io::Result<Box<dyn Stream>> {
+    let sender = Arc::clone(client);
+    let mut received_bytes = 0;
+    let metered = InspectReader::new(stream, move |received: &[u8]| {
+        if sender.is_in_handshake.load(Ordering::Relaxed) {
+            received_bytes += received.len();
+            // A message is buffered, and then parsed into a copy.
+            sender.set_buffer_memory(Memory::Session, 2 * received_bytes);
+        }
+    });
+
+    client.is_in_handshake.store(true, Ordering::Relaxed);
+    let mut encrypted = tls.accept(metered).await?;
+    client.is_in_handshake.store(false, Ordering::Relaxed);
+    client.set_memory(Memory::Session, 0);
+
+    if client.clients.is_crowded() {
+        // By default, TLS buffers 64 KiB for a client that does not read.
+        let (_socket, session) = encrypted.get_mut();
+        session.set_buffer_limit(Some(MEMORY_UNIT_BYTES));
+    }
+    Ok(Box::new(encrypted))
 }
 
 /// A guard that keeps a client in the list until its task ends, is aborted, or panics.

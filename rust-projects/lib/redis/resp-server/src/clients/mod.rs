@@ -35,7 +35,7 @@ use executor::coarse_time;
 use parking_lot::Mutex;
 use storage::Op;
 use storage::pool::{Part, Reservation};
-use tokio::sync::{Notify, Semaphore, SetOnce};
+use tokio::sync::{Notify, SetOnce};
 use tokio::task::AbortHandle;
 
 use crate::runtime::log_limit::LogLimit;
@@ -64,8 +64,6 @@ pub(crate) const MEMORY_UNIT_BYTES: usize = 16 << 10;
 const CROWDED_UNIT_BYTES: usize = 1 << 10;
 /// Approximate memory of a small command while the backend has it, in bytes.
 const COMMAND_BYTES: usize = 512;
-/// Memory of a TLS handshake if the client sends the longest possible message, in bytes.
-const HANDSHAKE_BYTES: usize = 80 << 10;
 /// Number of connections beyond `maxclients` that can wait for their error at a time.
 const MAX_REFUSALS: usize = 64;
 /// The value of [`Client::idle_since_ms`] while the server does not wait for the client.
@@ -139,8 +137,6 @@ pub struct Clients {
     /// Number of requests that the backends have, without the first one of each connection.
     pipelined: AtomicUsize,
     pub(crate) backpressure: Backpressure,
-    /// One permit for each TLS handshake that the budget allows at a time.
-    pub(crate) handshakes: Semaphore,
 }
 
 #[derive(Debug, Default)]
@@ -179,16 +175,25 @@ impl Entry {
         self.is_authenticated && !client.is_executing() && unexecuted > client.held_bytes() / 2
     }
 
+    /// Returns the time since the last bytes arrived if the client is slow to send its commands.
+    fn silence_of_slow_sender(&self, now: Duration) -> Option<Duration> {
+        self.client
+            .silence_if_slow(now)
+            .filter(|_| self.can_refuse())
+    }
+
     /// Returns a key by which the connection to evict first is the greatest.
-    fn eviction_rank(&self, now: Duration) -> impl Ord + use<> {
+    fn eviction_rank(&self, now: Duration, blames_slow_senders: bool) -> impl Ord + use<> {
         let client = &self.client;
         let is_unprotected = self.eviction_order == EvictionOrder::BySize;
-        let silence = client.silence_if_slow(now).filter(|_| self.can_refuse());
+        let silence = self
+            .silence_of_slow_sender(now)
+            .filter(|_| blames_slow_senders);
 
         // A request that is being executed frees its memory without the help of its client.
         let bytes = client.held_bytes();
         let lasting_bytes = if client.is_executing() {
-            client.memory_for(Memory::Replies) + client.backlog_bytes()
+            client.unread_bytes()
         } else {
             bytes
         };
@@ -227,7 +232,6 @@ impl Clients {
             shared_bytes: AtomicUsize::new(0),
             pipelined: AtomicUsize::new(0),
             backpressure: Backpressure::new(options.client_memory_bytes()),
-            handshakes: Semaphore::new(options.client_memory_bytes() / HANDSHAKE_BYTES),
             options,
             settings,
             limits,
@@ -345,24 +349,6 @@ impl Clients {
     pub(crate) fn can_accept(&self) -> bool {
         let list = self.list.lock();
         list.entries.len() < self.settings.max_connections().max(list.admitted) + MAX_REFUSALS
-    }
-
-    /// Closes the connections that are older than `age`, but neither admitted nor in a handshake.
-    pub(crate) fn close_silent(&self, age: Duration) {
-        let now = coarse_time();
-        let is_silent = |Entry {
-                             is_admitted,
-                             client,
-                             ..
-                         }: &&Entry| {
-            let is_in_handshake = client.is_in_handshake.load(Ordering::Relaxed);
-            !is_admitted && !is_in_handshake && client.connected_at + age < now
-        };
-        let list = self.list.lock();
-        list.entries
-            .values()
-            .filter(is_silent)
-            .for_each(Entry::close);
     }
 
     /// Gives the connection `id` one of the `maxclients` places, if necessary that of the oldest
@@ -549,10 +535,18 @@ impl Clients {
             .partition(|entry| entry.client.is_closing());
         let mut closing_bytes: usize = closing.iter().map(|it| it.client.held_bytes()).sum();
 
+        // Slow senders must not make room for a client that does not read, and will be closed
+        // anyway.
+        let now = coarse_time();
+        let slow = open
+            .iter()
+            .filter(|it| it.silence_of_slow_sender(now).is_some());
+        let slow_bytes: usize = slow.map(|it| it.client.held_bytes()).sum();
+        let blames_slow_senders = open.iter().all(|it| it.client.unread_bytes() <= slow_bytes);
+
         // Clients are evicted from the end of the list. The sort is stable, so the oldest of equal
         // ones is evicted first.
-        let now = coarse_time();
-        open.sort_by_cached_key(|entry| entry.eviction_rank(now));
+        open.sort_by_cached_key(|entry| entry.eviction_rank(now, blames_slow_senders));
 
         while total_bytes > self.max_bytes + closing_bytes
             && let Some(entry) = open.pop()
@@ -605,7 +599,7 @@ pub struct Client {
     /// The [`coarse_time`] at which the client connected.
     pub(crate) connected_at: Duration,
     pub(crate) last_activity: Mutex<Activity>,
-    /// True from the first byte of a TLS handshake until its end.
+    /// True during a TLS handshake.
     pub(crate) is_in_handshake: AtomicBool,
     is_monitoring: AtomicBool,
     mailbox: Mutex<Mailbox>,
@@ -820,6 +814,11 @@ impl Client {
             + self.unsent_shared_bytes.load(Ordering::Relaxed)
     }
 
+    /// Returns the memory of the replies and messages that the client has not read, in bytes.
+    fn unread_bytes(&self) -> usize {
+        self.memory_for(Memory::Replies) + self.backlog_bytes()
+    }
+
     /// Returns the memory that stays allocated for this client, in bytes, shared or not.
     fn held_bytes(&self) -> usize {
         self.memory_bytes() + self.backlog_bytes()
@@ -930,6 +929,16 @@ pub(crate) mod tests {
 
         assert!(all[1].take_interrupt().is_some() && all[2].take_interrupt().is_none());
         assert!(closing(&clients).is_empty() && !clients.is_budget_exceeded());
+    }
+
+    #[tokio::test]
+    async fn slow_request_does_not_make_room_for_more_unread_replies() {
+        let (clients, all) = four_clients(10);
+        all[1].set_memory(Memory::SlowRequests, 3 * MIB);
+        all[2].set_memory(Memory::Replies, 8 * MIB);
+
+        assert_eq!(all[1].take_interrupt(), None);
+        assert_eq!(closing(&clients), [all[2].id()]);
     }
 
     #[tokio::test]
