@@ -100,8 +100,8 @@ pub struct RecoveryReport {
 
 /// Makes a stopped node the only voter of a new cluster, with everything that its log contains. Use
 /// this function only if a majority of the nodes is lost permanently, or to read the data of a node
-/// that cannot be trusted. The cluster gets a new id, so
-/// that it refuses nodes of the old cluster that come back.
+/// that cannot be trusted. The cluster gets a new id, so that it refuses nodes of the old cluster
+/// that come back.
 ///
 /// # Errors
 /// [`DataDirError::NoNode`]; [`DataDirError::NotMember`]; the log is damaged; errors of the engine

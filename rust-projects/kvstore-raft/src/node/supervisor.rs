@@ -103,7 +103,8 @@ impl Supervisor {
         }
     }
 
-    /// Returns a warning if the data in `reader` exceeds the memory budget, which it may store.
+    /// Returns a warning if the data in `reader` exceeds the memory budget. A budget that
+    /// CONFIG SET has stored there overrides the option.
     fn budget_warning(&self, reader: &dyn storage::Reader) -> Option<String> {
         let settings = self.inbox.redis_clients().get()?.settings();
         let stored = |name: &[u8]| commands::stored_settings::read(reader, name);

@@ -63,7 +63,7 @@ pub enum RunError {
         node: NodeId,
         /// The data directory.
         dir: PathBuf,
-        /// What the node has seen.
+        /// The description of the [`replica::Evidence`].
         evidence: String,
     },
     /// A service failed.

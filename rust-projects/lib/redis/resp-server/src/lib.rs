@@ -18,7 +18,8 @@
 //! - Backpressure bounds the output buffers: a connection executes no further request until the
 //!   replies to the previous ones are sent.
 //! - Unauthenticated clients cannot exhaust the connection limit: if there are too many, the server
-//!   closes an old connection that has not authenticated.
+//!   closes an old connection that has not authenticated. But new clients wait while unfinished TLS
+//!   handshakes take all the room.
 //! - An idle connection holds only small buffers, or none if there are many connections. A dead
 //!   peer is detected after a few minutes.
 //!

@@ -28,7 +28,7 @@ pub(crate) struct Transfer {
     pub(crate) deadline: Instant,
     /// The time until which others wait for the request even if memory is plentiful.
     turn_end: Instant,
-    /// The most time that it can have left.
+    /// The maximum time from now until `deadline`.
     time: Duration,
     /// The value of [`Backpressure::timeouts`] when the request began.
     earlier_timeouts: u32,

@@ -535,8 +535,8 @@ impl Clients {
             .partition(|entry| entry.client.is_closing());
         let mut closing_bytes: usize = closing.iter().map(|it| it.client.held_bytes()).sum();
 
-        // Slow senders must not make room for a client that does not read, and will be closed
-        // anyway.
+        // A client that does not read will be closed anyway, so slow senders need not make room
+        // for it.
         let now = coarse_time();
         let slow = open
             .iter()
