@@ -341,11 +341,6 @@ pub const fn block_bytes(bytes: usize) -> usize {
     bytes.next_multiple_of(class_step(bytes))
 }
 
-/// Returns the largest block size that is at most `bytes`.
-pub(crate) const fn block_bytes_within(bytes: usize) -> usize {
-    bytes - bytes % class_step(bytes)
-}
-
 /// Returns the distance between the size classes around `bytes`.
 #[inline]
 const fn class_step(bytes: usize) -> usize {
@@ -433,6 +428,5 @@ mod tests {
     fn sizes_are_rounded_to_classes() {
         let sizes = [1, 64, 65, 2048, 2049, 7000];
         assert_eq!(sizes.map(block_bytes), [16, 64, 80, 2048, 2560, 7168]);
-        assert_eq!(sizes.map(block_bytes_within), [0, 64, 64, 2048, 2048, 6144]);
     }
 }

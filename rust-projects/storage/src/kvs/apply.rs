@@ -15,7 +15,7 @@ use super::clearing::{self, Clearing};
 use super::format::{
     CHECK_LEN, Change, FRAME_LEN, FrameKind, FrameWriter, Record, put_len, tombstone_len,
 };
-use super::index::{Cursor, MIN_RUN_KEYS, Version, WARM};
+use super::index::Version;
 use super::invariant::invariant;
 use super::pending::{LogTask, PendingFrame};
 use super::reserve::Purpose;
@@ -94,9 +94,9 @@ impl EngineInner {
         let mut step = ApplyStep {
             shared: self,
             writer,
-            cursor: Cursor::new(&self.index),
             seq,
             frame,
+            changed_keys: 0,
         };
         match work {
             WriteInput::Put { key, value } => step.put(key, value),
@@ -105,10 +105,9 @@ impl EngineInner {
         let ApplyStep {
             writer,
             frame,
-            cursor,
+            changed_keys,
             ..
         } = step;
-        let changed_keys = cursor.finish();
         if frame.count() == 0 {
             // Deletions of absent keys change nothing and need no record.
             return seq - 1;
@@ -152,11 +151,12 @@ impl EngineInner {
     pub(super) fn set_version(
         &self,
         writer: &mut Writer,
-        cursor: &mut Cursor<'_>,
         key: &[u8],
         version: Version,
     ) -> Option<Version> {
-        let superseded = cursor.set(key, version, || self.positions());
+        let superseded = self
+            .index
+            .set(&mut writer.census, key, version, || self.positions());
         self.count_version(writer, key, superseded, version);
         superseded
     }
@@ -170,8 +170,6 @@ impl EngineInner {
         superseded: Option<Version>,
         version: Version,
     ) {
-        writer.key_memory.change(key, superseded, Some(version));
-
         // The previous record is garbage now.
         if let Some(old) = superseded {
             self.release_record(writer, &old, key.len());
@@ -183,21 +181,15 @@ impl EngineInner {
         let keys = keys + u64::from(version.is_put()) - u64::from(was_put);
         self.counters.keys.store(keys, Ordering::Relaxed);
     }
-
-    /// Updates all statistics for the `tombstone` that has superseded the value `old` of `key`.
-    fn count_deletion(&self, writer: &mut Writer, key: &[u8], old: Version, tombstone: Version) {
-        self.count_version(writer, key, Some(old), tombstone);
-        writer.columns.change(key, old.value_len(), None);
-    }
 }
 
 /// The state while one batch is applied.
 struct ApplyStep<'a> {
     shared: &'a EngineInner,
     writer: &'a mut Writer,
-    cursor: Cursor<'a>,
     seq: Seq,
     frame: FrameWriter,
+    changed_keys: usize,
 }
 
 impl ApplyStep<'_> {
@@ -227,23 +219,6 @@ impl ApplyStep<'_> {
                 continue;
             }
 
-            if at.is_multiple_of(MIN_RUN_KEYS)
-                && ops.len() - at >= MIN_RUN_KEYS
-                && skipped.is_empty()
-            {
-                let puts = ops[at..]
-                    .iter()
-                    .take_while(|op| matches!(op, Op::Put { .. }));
-                self.cursor
-                    .prepare_run(puts.map(op_key), || self.shared.positions());
-            }
-
-            // The processor's cache probably has the current leaf already, and also the keys of a
-            // short batch, which its command has just read.
-            if ops.len() >= 2 * WARM && at.is_multiple_of(WARM) && !self.cursor.is_near(op_key(op))
-            {
-                self.shared.index.warm(ops, at, op_key);
-            }
             match op {
                 Op::Put { key, value } => self.put(key, value),
                 Op::Delete { key } => self.delete(key),
@@ -265,22 +240,17 @@ impl ApplyStep<'_> {
     }
 
     fn delete(&mut self, key: &[u8]) {
-        self.shared
-            .apply_clearing(self.writer, &mut self.cursor, key);
+        self.shared.apply_clearing(self.writer, key);
 
         // The offset of a tombstone is the end of its record.
         let record_len = tombstone_len(key.len());
         let end = self.writer.position + self.frame.frame_len() as u64 + record_len;
         let tombstone = Version::tombstone(self.seq, self.writer.active.id(), end as u32);
 
-        if let Some(old) = self
-            .cursor
-            .delete(key, tombstone, || self.shared.positions())
-        {
+        if self.delete_from_index(key, tombstone) {
             let offset = self.push_record(Change::Delete { key });
             invariant!(offset == tombstone.offset, "the index points to the record");
             self.add_live_bytes(record_len);
-            self.shared.count_deletion(self.writer, key, old, tombstone);
         }
     }
 
@@ -304,21 +274,32 @@ impl ApplyStep<'_> {
     }
 
     fn delete_each_key(&mut self, range: &KeyRange) {
-        let shared = self.shared;
-        let scan = shared.scan(range, Direction::Forward, Seq::MAX);
         let tombstone = Version::range_tombstone(self.seq, self.writer.next_range);
-
         let mut keys = 0;
-        let count = |key: &[u8], old| {
-            shared.count_deletion(self.writer, key, old, tombstone);
-            keys += 1;
-        };
-        self.cursor
-            .delete_all(scan, tombstone, || shared.positions(), count);
+        for item in self.shared.scan(range, Direction::Forward, Seq::MAX) {
+            keys += u64::from(self.delete_from_index(&item.key, tombstone));
+        }
 
         if keys > 0 {
             self.push_range_deletion(range, keys);
         }
+    }
+
+    /// Gives `key` its `tombstone` and updates all statistics. Returns false if it has no value.
+    fn delete_from_index(&mut self, key: &[u8], tombstone: Version) -> bool {
+        let shared = self.shared;
+        let census = &mut self.writer.census;
+        let Some(old) = shared
+            .index
+            .delete(census, key, tombstone, || shared.positions())
+        else {
+            return false;
+        };
+
+        shared.count_version(self.writer, key, Some(old), tombstone);
+        self.writer.columns.change(key, old.value_len(), None);
+        self.changed_keys += 1;
+        true
     }
 
     /// Adds the record of a range deletion to the frame, and returns the version for its keys.
@@ -346,24 +327,14 @@ impl ApplyStep<'_> {
 
     /// Makes `version` the newest one of `key`, and updates all statistics.
     fn update_index(&mut self, key: &[u8], version: Version) {
-        self.shared
-            .apply_clearing(self.writer, &mut self.cursor, key);
-        let superseded = self
-            .shared
-            .set_version(self.writer, &mut self.cursor, key, version);
+        self.shared.apply_clearing(self.writer, key);
+        let superseded = self.shared.set_version(self.writer, key, version);
+        self.changed_keys += 1;
 
         let old_len = superseded.and_then(|old| old.value_len());
         self.writer
             .columns
             .change(key, old_len, version.value_len());
-    }
-}
-
-/// Returns the key that `op` writes; empty for a range deletion.
-fn op_key(op: &Op) -> &[u8] {
-    match op {
-        Op::Put { key, .. } | Op::Delete { key } => key,
-        Op::DeleteRange { .. } => &[],
     }
 }
 

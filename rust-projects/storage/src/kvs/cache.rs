@@ -40,7 +40,7 @@ use parking_lot::Mutex;
 use super::block::{BLOCK, Block, Blocks, LONG_VALUE_BYTES, LongValue, Used};
 use super::eviction::{BLOCK_COST, Entry, Eviction, Slot};
 use super::format::CHECK_LEN;
-use super::index::{ValueLocation, Version};
+use super::index::Version;
 use super::segment::{Segment, SegmentSet, record_value, value_matches};
 use crate::Result;
 use crate::pool::{MemoryPool, Part, uncounted};
@@ -50,26 +50,26 @@ const MAX_SPANNED_BLOCKS: usize = LONG_VALUE_BYTES / BLOCK + 2;
 /// Maximum number of bytes that one scan adds to the cache.
 const SCAN_ALLOWANCE_BYTES: usize = 4 << 20;
 
-/// Loads the beginning, middle and end of the values at `locations` into the processor's cache, if
+/// Loads the beginning, middle and end of the values of `versions` into the processor's cache, if
 /// their blocks are cached.
-pub(super) fn warm<const N: usize>(segments: &SegmentSet, locations: [Option<ValueLocation>; N]) {
-    let blocks = locations.map(|location| {
-        let location = location?;
+pub(super) fn warm<const N: usize>(segments: &SegmentSet, versions: [Option<Version>; N]) {
+    let blocks = versions.map(|version| {
+        let version = version.filter(Version::is_put)?;
         let slot = |segment: &Segment| {
             let slots = &segment.blocks.get()?.slots;
-            Some(slots.get(location.offset as usize / BLOCK)?.load())
+            Some(slots.get(version.offset as usize / BLOCK)?.load())
         };
-        Some((segments.with(location.segment, slot)??, location))
+        Some((
+            segments.with(version.segment, slot)??,
+            stored_bytes(&version),
+        ))
     });
 
     // Borrow all blocks first, because borrowing waits for the earlier loads.
     let values = blocks.each_ref().map(|found| {
-        let (block, location) = found.as_ref()?;
-        let rest = block
-            .as_ref()?
-            .bytes
-            .get(location.offset as usize % BLOCK..)?;
-        Some(&rest[..rest.len().min(location.len as usize + CHECK_LEN)])
+        let (block, bytes) = found.as_ref()?;
+        let rest = block.as_ref()?.bytes.get(bytes.start % BLOCK..)?;
+        Some(&rest[..rest.len().min(bytes.len())])
     });
 
     for value in values.into_iter().flatten() {
@@ -78,12 +78,13 @@ pub(super) fn warm<const N: usize>(segments: &SegmentSet, locations: [Option<Val
     }
 }
 
-/// Returns the value at `location` if it is cached in one block together with its key, belongs to
-/// `key`, and matches its checksum.
+/// Returns the value of `version` if it is cached in one block together with its `key`, and matches
+/// its checksum.
 #[inline]
-pub(super) fn value_at(segment: &Segment, key: &[u8], location: ValueLocation) -> Option<Bytes> {
-    let start = (location.offset as usize).checked_sub(key.len())?;
-    let len = key.len() + location.len as usize + CHECK_LEN;
+fn value_at(segment: &Segment, key: &[u8], version: &Version) -> Option<Bytes> {
+    let bytes = stored_bytes(version);
+    let start = bytes.start.checked_sub(key.len())?;
+    let len = bytes.end - start;
 
     let block = segment.blocks.get()?.slots.get(start / BLOCK)?.load();
     let block = block.as_ref()?;
@@ -185,12 +186,7 @@ impl Cache {
             return self.read_long_value(segment, key, version, allowance);
         }
 
-        let location = ValueLocation {
-            segment: version.segment,
-            offset: version.offset,
-            len: len as u32,
-        };
-        if let Some(value) = value_at(segment, key, location) {
+        if let Some(value) = value_at(segment, key, version) {
             return Ok(value);
         }
 
@@ -694,12 +690,7 @@ mod tests {
         let (fs, _) = disk();
         let segment = segment(&fs, 1);
         let cache = cache_of(1 << 20);
-        let locate = |(version, value): &(Version, Vec<u8>)| ValueLocation {
-            segment: 1,
-            offset: version.offset,
-            len: value.len() as u32,
-        };
-        let read = |key: &[u8], location| value_at(&segment, key, location);
+        let read = |key: &[u8], version| value_at(&segment, key, &version);
         let pair = |mark: u8, len: usize| {
             segment.write(b"key", segment.size()).unwrap();
             append(&segment, mark, len)
@@ -708,17 +699,14 @@ mod tests {
         let whole = pair(2, 100);
         let across = pair(3, BLOCK);
         fs.flip_bit(&segment.path, u64::from(damaged.0.offset) + 50, 3);
-        assert_eq!(read(b"key", locate(&whole)), None, "not cached yet");
+        assert_eq!(read(b"key", whole.0), None, "not cached yet");
         check(&cache, &segment, &across);
-        assert_eq!(read(b"key", locate(&whole)).unwrap(), whole.1);
-        assert_eq!(read(b"key", locate(&damaged)), None);
-        assert_eq!(read(b"other key", locate(&whole)), None);
-        assert_eq!(read(&[0; BLOCK], locate(&whole)), None);
-        assert_eq!(read(b"key", locate(&across)), None);
-        let beyond = ValueLocation {
-            offset: segment.size() as u32,
-            ..locate(&whole)
-        };
+        assert_eq!(read(b"key", whole.0).unwrap(), whole.1);
+        assert_eq!(read(b"key", damaged.0), None);
+        assert_eq!(read(b"other key", whole.0), None);
+        assert_eq!(read(&[0; BLOCK], whole.0), None);
+        assert_eq!(read(b"key", across.0), None);
+        let beyond = whole.0.moved_to(1, segment.size() as u32);
         assert_eq!(read(b"key", beyond), None);
     }
 

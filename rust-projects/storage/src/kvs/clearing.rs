@@ -22,7 +22,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 
-use super::index::{Cursor, Scan, ScanPart, Version, Visibility};
+use super::index::{ScanPart, Version, Visibility};
 use super::shared::{EngineInner, Writer};
 use crate::{Direction, KeyRange, Seq};
 
@@ -56,7 +56,7 @@ impl Clearings {
     /// Returns the versions of `key` that a reader at `seq` sees.
     ///
     /// Call it before reading the index. A clearing that ends in between may otherwise be missed
-    /// both here and in a leaf that was replaced.
+    /// both here and in a node that was replaced.
     #[inline]
     pub(super) fn visibility(&self, key: &[u8], seq: Seq) -> Visibility {
         match key.first() {
@@ -121,11 +121,11 @@ fn last_clearing(list: &[Clearing], column: u8, seq: Seq) -> Seq {
 impl EngineInner {
     /// Gives `key` its tombstone if a clearing has deleted its newest value.
     #[inline]
-    pub(super) fn apply_clearing(&self, writer: &mut Writer, cursor: &mut Cursor<'_>, key: &[u8]) {
+    pub(super) fn apply_clearing(&self, writer: &mut Writer, key: &[u8]) {
         if self.clearings.exist()
             && let Some(tombstone) = self.missing_tombstone(key)
         {
-            self.set_version(writer, cursor, key, tombstone);
+            self.set_version(writer, key, tombstone);
             writer.cleared_keys -= 1;
         }
     }
@@ -168,7 +168,7 @@ impl EngineInner {
     fn clear_column(&self, column: u8, seq: Seq, may_continue: &dyn Fn() -> bool) -> bool {
         let range = KeyRange::prefix(&[column]);
         let newest = Visibility::up_to(Seq::MAX);
-        let values = Scan::new(&self.index, &range, Direction::Forward, newest);
+        let values = self.index.scan(&range, Direction::Forward, newest, 0);
         let mut cleared = values.filter(|item| item.version.seq < seq);
 
         // Writers can take the lock while the next keys are collected.
@@ -179,11 +179,10 @@ impl EngineInner {
             }
 
             let mut writer = self.writer.lock();
-            let mut cursor = Cursor::new(&self.index);
-            for item in slice {
-                self.apply_clearing(&mut writer, &mut cursor, &item.key);
+            for item in &slice {
+                self.apply_clearing(&mut writer, &item.key);
             }
-            self.limit_index(&mut writer, cursor.finish());
+            self.limit_index(&mut writer, slice.len());
             parking_lot::MutexGuard::unlock_fair(writer);
         }
         false

@@ -22,7 +22,7 @@ use parking_lot::MutexGuard;
 use super::format::{Change, Frame, PlacedRecord, version_len};
 use super::frames::Frames;
 use super::hint::hint_path;
-use super::index::{Positions, Version};
+use super::index::{GROUP, Positions, Version};
 use super::invariant::invariant;
 use super::key_list::KeyList;
 use super::output::Output;
@@ -196,7 +196,7 @@ impl EngineInner {
     pub(super) fn end_wasteful_segment(&self, activity: Activity) -> Result<()> {
         let (active, _) = self.active_end();
         let garbage = active.garbage();
-        let memory = self.writer.lock().key_memory;
+        let memory = self.writer.lock().census.size();
         let is_wasteful = if garbage >= FULL_DISK_ACTIVE_GARBAGE && self.is_disk_full() {
             true
         } else if self.is_space_scarce() {
@@ -396,8 +396,8 @@ impl EngineInner {
         self.segments
             .limit_open_files(&segment, &self.options.files);
 
-        self.change_in_slices(&plan.moves, |_, key, Move { from, to }| {
-            let is_newest = self.index.relocate(key, from, to) == Some(true);
+        self.change_in_slices(&plan.moves, |writer, key, Move { from, to }| {
+            let is_newest = self.index.relocate(&mut writer.census, key, from, to);
             if is_newest {
                 let len = version_len(key.len(), from.value_len());
                 segment.live.fetch_add(len as i64, Ordering::Relaxed);
@@ -472,12 +472,9 @@ impl EngineInner {
     /// reader can see.
     fn settle(&self, stale: &KeyList<()>) {
         self.change_in_slices(stale, |writer, key, ()| {
-            if let Some((0, newest)) = self.index.forget_stale(key)
-                && !newest.is_put()
-            {
-                self.index.remove(key, || self.positions());
-                self.release_record(writer, &newest, key.len());
-                writer.key_memory.change(key, Some(newest), None);
+            let census = &mut writer.census;
+            if let Some(tombstone) = self.index.forget_stale(census, key, || self.positions()) {
+                self.release_record(writer, &tombstone, key.len());
             }
         });
     }
@@ -489,8 +486,8 @@ impl EngineInner {
         while keys.peek().is_some() {
             // Most of the work is waiting for memory, which needs no lock.
             let slice = Vec::from_iter(keys.by_ref().take(SLICE));
-            for at in 0..slice.len() {
-                self.index.warm(&slice, at, |(key, _)| key);
+            for group in slice.chunks(GROUP) {
+                self.index.get_group(group.iter().map(|&(key, _)| key));
             }
 
             let mut writer = self.writer.lock();
@@ -535,9 +532,11 @@ impl CopyStep<'_, '_> {
         let mut records = frame.records().map_while(std::result::Result::ok);
         loop {
             let slice: Vec<_> = records.by_ref().take(SLICE).collect();
-            for (at, placed) in slice.iter().enumerate() {
-                self.shared.index.warm(&slice, at, record_key);
-                self.record(placed)?;
+            for group in slice.chunks(GROUP) {
+                let newest = self.shared.index.get_group(group.iter().map(record_key));
+                for (placed, newest) in group.iter().zip(newest) {
+                    self.record(placed, newest)?;
+                }
             }
             if slice.len() < SLICE {
                 return Ok(());
@@ -545,8 +544,8 @@ impl CopyStep<'_, '_> {
         }
     }
 
-    /// Copies one record if it is still needed.
-    fn record(&mut self, placed: &PlacedRecord<'_>) -> Result<()> {
+    /// Copies one record if it is still needed. `newest` is the newest version of its key.
+    fn record(&mut self, placed: &PlacedRecord<'_>, newest: Option<Version>) -> Result<()> {
         let seq = placed.record.seq;
         let segment = self.victim.id();
         let offset = placed.value_offset as u32;
@@ -554,7 +553,7 @@ impl CopyStep<'_, '_> {
         match &placed.record.change {
             Change::Put { key, value } => {
                 let version = Version::put(seq, segment, offset, value.len() as u32);
-                match self.need(key, version) {
+                match self.need(key, version, newest) {
                     NeededBy::NoReader => {
                         self.plan.stale.push(key, ());
                         return Ok(());
@@ -568,7 +567,7 @@ impl CopyStep<'_, '_> {
             }
             Change::Delete { key } => {
                 let version = Version::tombstone(seq, segment, offset);
-                match self.need(key, version) {
+                match self.need(key, version, newest) {
                     NeededBy::NewReaders => self.copy(placed, key, version),
                     NeededBy::OlderReaders | NeededBy::NoReader => Ok(()),
                 }
@@ -584,21 +583,21 @@ impl CopyStep<'_, '_> {
         }
     }
 
-    /// Returns the readers that need this `version` of `key`.
-    fn need(&self, key: &[u8], version: Version) -> NeededBy {
-        self.shared.index.with_versions(key, |versions| {
-            let mut need = NeededBy::NewReaders;
-            for kept in versions {
-                if kept == version {
-                    return need;
-                }
-                if !self.positions.any_in(version.seq, kept.seq) {
-                    break;
-                }
-                need = NeededBy::OlderReaders;
-            }
+    /// Returns the readers that need this `version` of `key`, whose newest version is `newest`.
+    fn need(&self, key: &[u8], version: Version, newest: Option<Version>) -> NeededBy {
+        if newest == Some(version) {
+            return NeededBy::NewReaders;
+        }
+
+        let is_seen_until = |until| self.positions.any_in(version.seq, until);
+        let superseded_at = || self.shared.index.superseded_at(key, version);
+        if newest.is_some_and(|newest| is_seen_until(newest.seq))
+            && superseded_at().is_some_and(is_seen_until)
+        {
+            NeededBy::OlderReaders
+        } else {
             NeededBy::NoReader
-        })
+        }
     }
 
     fn copy(&mut self, placed: &PlacedRecord<'_>, key: &[u8], from: Version) -> Result<()> {

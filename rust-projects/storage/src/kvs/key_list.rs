@@ -24,18 +24,6 @@ impl<T: Copy> KeyList<T> {
         self.entries.push((self.bytes.len(), value));
     }
 
-    /// Removes the first `count` keys.
-    pub(super) fn remove_first(&mut self, count: usize) {
-        let Some((removed_bytes, _)) = self.entries.drain(..count).next_back() else {
-            return;
-        };
-
-        self.bytes.drain(..removed_bytes);
-        for (end, _) in &mut self.entries {
-            *end -= removed_bytes;
-        }
-    }
-
     pub(super) fn len(&self) -> usize {
         self.entries.len()
     }

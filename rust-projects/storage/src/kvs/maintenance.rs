@@ -193,7 +193,7 @@ impl<'a> Pacer<'a> {
         let available = || options.files.space(&self.shared.dir).available;
         let rate = options.compaction_bytes_per_second.max(1);
 
-        let memory = self.shared.writer.lock().key_memory;
+        let memory = self.shared.writer.lock().census.size();
         let has_backlog = garbage > BACKLOG_SEGMENTS * options.segment_bytes
             && (garbage * 4 > size * 3 || garbage / 4 > available());
         if has_backlog || self.shared.is_compaction_behind(memory) {

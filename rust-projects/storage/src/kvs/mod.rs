@@ -10,15 +10,16 @@
 //!
 //! # What it guarantees
 //!
-//! Everything that the traits of this crate promise. Point reads see whole batches only, and take
-//! no lock unless they miss the cache, or read a batch that is not acknowledged yet.
+//! Everything that the traits of this crate promise. Point reads see whole batches only, and
+//! wait for the writer only while it changes one key nearby.
 //! Compaction never holds the writer's lock during I/O. After a crash at any file operation, all
 //! acknowledged batches are there, and no batch is there in part.
 //!
 //! # Limits
 //!
-//! Every key is in memory, and occupies about 65 bytes in addition to the key itself, or 150 bytes
-//! if it is longer than 64 bytes. For key sets larger than memory use the engine `fjall`.
+//! Every key is in memory. It occupies about 17 bytes in addition to the part that it does not
+//! share with the previous key. A key of more than 231 bytes shares nothing, and occupies 80 bytes
+//! more than its length. For key sets larger than memory use the engine `fjall`.
 //!
 //! # How it works
 //!
@@ -223,7 +224,7 @@ impl LogEngine {
 
         let writer = shared.writer.lock();
         let keys = counters.keys.load(Ordering::Relaxed) - writer.cleared_keys;
-        let deleted_key_bytes = writer.key_memory.deleted;
+        let deleted_key_bytes = writer.census.size().deleted();
         drop(writer);
 
         Stats {
@@ -366,7 +367,7 @@ fn shared_state(
             next_range,
             columns: recovered.columns,
             cleared_keys: 0,
-            key_memory: recovered.key_memory,
+            census: recovered.census,
             repacking: Repacking::default(),
             stall_end: None,
             spare: Vec::new(),
@@ -575,7 +576,7 @@ impl Durability for LogEngine {
         let writer = self.shared.writer.lock();
         let position = Position::Pinned {
             pin: Pin::new(&self.shared, || self.shared.applied()),
-            columns: Some(writer.columns.clone()),
+            columns: Some((0..=u8::MAX).map(|column| writer.usage(column)).collect()),
         };
         let shared = Arc::clone(&self.shared);
         Some(Box::new(View { shared, position }))

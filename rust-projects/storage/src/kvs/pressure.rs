@@ -13,8 +13,8 @@
 
 use std::time::{Duration, Instant};
 
-use super::index::Repacked;
-use super::shared::{EngineInner, KeyMemory, Writer};
+use super::index::{Census, Repacked, Size};
+use super::shared::{EngineInner, Writer};
 use crate::WriteStall;
 use crate::pool::{Part, Pressure};
 
@@ -27,6 +27,8 @@ const PAUSED_VISITS: u32 = 256;
 /// [`MIN_PASS_PAUSE`].
 const PASS_PAUSE_FACTOR: u32 = 4;
 const MIN_PASS_PAUSE: Duration = Duration::from_secs(1);
+/// Spare memory in bytes that is not worth a background pass.
+const MIN_BLOAT_BYTES: u64 = 64 << 10;
 /// Memory of deleted keys, in segments, up to which no write stalls. The active segment, which
 /// compaction does not touch, can account for nearly as much.
 const DELETED_SEGMENTS: u64 = 4;
@@ -47,17 +49,17 @@ pub(super) struct Repacking {
 }
 
 impl EngineInner {
-    /// Repacks a part of the index if it exceeds its ceiling, after a change of `keys` keys. The
-    /// caller must not have a cursor.
+    /// Repacks a part of the index if it exceeds its ceiling, after a change of `keys` keys.
     #[inline]
     pub(super) fn limit_index(&self, writer: &mut Writer, keys: usize) {
         if self.is_index_too_large() {
-            self.repack(&mut writer.repacking, 1 + keys / KEYS_PER_VISIT);
+            self.repack(writer, 1 + keys / KEYS_PER_VISIT);
         }
     }
 
     #[cold]
-    fn repack(&self, progress: &mut Repacking, max_visits: usize) {
+    fn repack(&self, writer: &mut Writer, max_visits: usize) {
+        let progress = &mut writer.repacking;
         for _ in 0..max_visits {
             if progress.pause > 0 {
                 progress.pause -= 1;
@@ -65,7 +67,12 @@ impl EngineInner {
             }
 
             progress.visits = progress.visits.wrapping_add(1);
-            if self.index.repack(progress.visits, || self.positions()) == Repacked::InVain {
+            let census = &mut writer.census;
+            if self
+                .index
+                .repack(census, progress.visits, || self.positions())
+                == Repacked::InVain
+            {
                 progress.pause = PAUSED_VISITS;
             }
             if !self.is_index_too_large() {
@@ -74,22 +81,26 @@ impl EngineInner {
         }
     }
 
-    /// Repacks and defragments the whole index if it exceeds its ceiling, unless the last pass has
-    /// just ended. Stops early if `may_continue` returns false.
+    /// Repacks and defragments the whole index if it exceeds its ceiling. Otherwise frees only the
+    /// old versions that large batches have left behind. Does nothing if the last pass has just
+    /// ended, and stops early if `may_continue` returns false.
     pub(super) fn shrink_index(&self, may_continue: &dyn Fn() -> bool) {
         let began = Instant::now();
-        if !self.is_index_too_large() || self.writer.lock().repacking.next_pass > Some(began) {
+        let is_too_large = self.is_index_too_large();
+        let writer = self.writer.lock();
+        let is_due = is_too_large || is_bloated(writer.census.size());
+        if !is_due || writer.repacking.next_pass > Some(began) {
             return;
         }
+        drop(writer);
 
-        let is_fragmented = self.options.memory.used(Part::Fragmentation) > 0;
+        let is_fragmented = is_too_large && self.options.memory.used(Part::Fragmentation) > 0;
         for mid_at in (0..self.index.mids()).take_while(|_| may_continue()) {
-            self.as_writer(|| self.index.repack(mid_at, || self.positions()));
-
-            let reallocate = |leaf_at| self.index.reallocate(mid_at, leaf_at, &self.positions());
-            let mut leaf_at = 0;
-            while is_fragmented && self.as_writer(|| reallocate(leaf_at)) {
-                leaf_at += 1;
+            if is_too_large {
+                self.as_writer(|census| self.index.repack(census, mid_at, || self.positions()));
+            }
+            if is_fragmented || is_bloated(self.index.size_of_mid(mid_at)) {
+                self.reallocate_leaves(mid_at);
             }
         }
 
@@ -97,10 +108,20 @@ impl EngineInner {
         self.writer.lock().repacking.next_pass = Some(Instant::now() + pause);
     }
 
+    fn reallocate_leaves(&self, mid_at: usize) {
+        for leaf_at in 0.. {
+            let positions = self.positions();
+            if !self.as_writer(|census| self.index.reallocate(census, mid_at, leaf_at, &positions))
+            {
+                return;
+            }
+        }
+    }
+
     /// Calls `change` under the writer's lock. Afterwards, a waiting client gets the lock.
-    fn as_writer<T>(&self, change: impl FnOnce() -> T) -> T {
-        let writer = self.writer.lock();
-        let result = change();
+    fn as_writer<T>(&self, change: impl FnOnce(&mut Census) -> T) -> T {
+        let mut writer = self.writer.lock();
+        let result = change(&mut writer.census);
         parking_lot::MutexGuard::unlock_fair(writer);
         result
     }
@@ -112,7 +133,7 @@ impl EngineInner {
 
     /// Returns the memory that the ceiling leaves to deleted keys, in bytes. Repacking cannot free
     /// the last twelfth of the leaves' memory.
-    fn room_for_deleted_keys(&self, memory: KeyMemory) -> u64 {
+    fn room_for_deleted_keys(&self, memory: Size) -> u64 {
         let ceiling = self.options.memory.index_ceiling();
         (ceiling - ceiling / 12).saturating_sub(memory.live)
     }
@@ -120,7 +141,7 @@ impl EngineInner {
     /// If deleted keys take too much memory, returns the share of garbage in percent from which a
     /// segment is compacted. The more memory they take, the further is it below `usual_percent`.
     pub(super) fn least_garbage_for_memory(&self, usual_percent: u64) -> Option<u64> {
-        let memory = self.writer.lock().key_memory;
+        let memory = self.writer.lock().census.size();
         if self.is_compaction_behind(memory) {
             // Between large values, many deleted keys are less than one percent of a segment.
             return Some(0);
@@ -128,20 +149,20 @@ impl EngineInner {
 
         let allowed = memory.live.min(self.room_for_deleted_keys(memory) / 2);
         let allowed = allowed.max(self.options.segment_bytes / 2);
-        (memory.deleted > allowed).then(|| (usual_percent * allowed).div_ceil(memory.deleted))
+        (memory.deleted() > allowed).then(|| (usual_percent * allowed).div_ceil(memory.deleted()))
     }
 
     /// Returns true if deleted keys make the index exceed its ceiling.
     #[inline]
-    pub(super) fn is_compaction_behind(&self, memory: KeyMemory) -> bool {
-        memory.deleted > DELETED_SEGMENTS * self.options.segment_bytes
+    pub(super) fn is_compaction_behind(&self, memory: Size) -> bool {
+        memory.deleted() > DELETED_SEGMENTS * self.options.segment_bytes
             && self.are_deleted_keys_in_the_way(memory)
     }
 
     /// Returns true if the index exceeds its ceiling, and repacking alone cannot change that.
     #[inline]
-    pub(super) fn are_deleted_keys_in_the_way(&self, memory: KeyMemory) -> bool {
-        self.is_index_too_large() && memory.deleted > self.room_for_deleted_keys(memory)
+    pub(super) fn are_deleted_keys_in_the_way(&self, memory: Size) -> bool {
+        self.is_index_too_large() && memory.deleted() > self.room_for_deleted_keys(memory)
     }
 
     /// Makes the next writes wait for one that sets `key_bytes` of keys while compaction is behind.
@@ -172,7 +193,7 @@ impl EngineInner {
 
         let writer = self.writer.lock();
         let remaining = writer.stall_end?.checked_duration_since(Instant::now())?;
-        self.is_compaction_behind(writer.key_memory)
+        self.is_compaction_behind(writer.census.size())
             .then(|| WriteStall {
                 delay: remaining.min(STALL_STEP),
                 is_urgent: self.options.memory.pressure() == Pressure::Exhausted,
@@ -187,4 +208,9 @@ impl EngineInner {
             waited += stall.delay;
         }
     }
+}
+
+/// Returns true if a part of the index has allocated far more than its keys need.
+fn is_bloated(size: Size) -> bool {
+    size.allocated > size.occupied + size.occupied / 2 + MIN_BLOAT_BYTES
 }

@@ -7,15 +7,12 @@ use bytes::Bytes;
 
 use super::cache::{self, Allowance};
 use super::format::put_len;
-use super::index::{Found, Scan, ScanItem, ValueLocation, Version, Visibility};
+use super::index::{GROUP, Scan, ScanItem, Version, Visibility};
 use super::read_ahead::FullScan;
 use super::segment::segment_path;
-use super::shared::{Columns, EngineInner};
+use super::shared::EngineInner;
 use crate::{Direction, Entries, Error, KeyRange, Keys, Reader, Result, Seq, Usage};
 
-/// Number of keys that are prefetched together. Each key borrows a leaf from arc-swap, which has
-/// eight fast slots for this per thread. The path to the leaves needs two.
-const PREFETCH_GROUP: usize = 6;
 /// Number of keys from which prefetching saves more time than it takes. A smaller index stays in
 /// the processor's cache.
 const PREFETCH_FROM_KEYS: u64 = 10_000;
@@ -25,36 +22,21 @@ impl EngineInner {
     pub(super) fn get(&self, key: &[u8], at: impl Fn() -> Seq) -> Result<Option<Bytes>> {
         self.signal.count_read();
 
-        let mut found = if self.clearings.exist() {
-            self.version(key, &at).map(Found::Version)
-        } else {
-            self.index.find(key, &at, || self.visible())
-        };
         let mut missed = None;
-        loop {
-            let value = match found {
-                Some(Found::ValueLocation(location)) => self.fetch_location(key, location),
-                Some(Found::Version(version)) if version.is_put() => {
-                    self.fetch(key, &version, &Allowance::unlimited())?
-                }
-                _ => return Ok(None),
-            };
-            if value.is_some() {
-                return Ok(value);
-            }
-
-            // The value is not cached, or compaction has moved it after the look-up. Its version
-            // says how to read it. If the index returns the same version twice, its segment is
-            // missing, because a segment is removed only after the index no longer refers to it.
-            let version = self.version(key, &at);
-            if version == missed
-                && let Some(version) = version
-            {
+        while let Some(version) = self.version(key, &at) {
+            // If the index returns the same version twice, its segment is missing, because a
+            // segment is removed only after the index no longer refers to it.
+            if missed == Some(version) {
                 return Err(self.no_segment(&version));
             }
-            missed = version;
-            found = version.map(Found::Version);
+            if let Some(value) = self.fetch(key, &version, &Allowance::unlimited())? {
+                return Ok(Some(value));
+            }
+
+            // Compaction has moved the value after the lookup.
+            missed = Some(version);
         }
+        Ok(None)
     }
 
     /// Returns the version that gives `key` its value at the position that `at` returns.
@@ -65,11 +47,25 @@ impl EngineInner {
     }
 
     /// Returns the keys in `range` that have a value at `seq`. Only a [`Pin`] keeps their versions.
+    #[inline]
     pub(super) fn scan(&self, range: &KeyRange, direction: Direction, seq: Seq) -> Scan<'_> {
+        self.scan_skipping(range, direction, seq, 0)
+    }
+
+    /// Works like [`EngineInner::scan`] without the first `skipped` keys.
+    fn scan_skipping(
+        &self,
+        range: &KeyRange,
+        direction: Direction,
+        seq: Seq,
+        skipped: u64,
+    ) -> Scan<'_> {
         if self.clearings.exist() {
-            Scan::of_parts(&self.index, self.clearings.divide(range, seq), direction)
+            let parts = self.clearings.divide(range, seq);
+            self.index.scan_parts(parts, direction, skipped)
         } else {
-            Scan::new(&self.index, range, direction, Visibility::up_to(seq))
+            let visibility = Visibility::up_to(seq);
+            self.index.scan(range, direction, visibility, skipped)
         }
     }
 
@@ -80,15 +76,6 @@ impl EngineInner {
             version.offset.into(),
             what,
         )
-    }
-
-    /// Returns the value at `location`; `None` if the caller must look up the full version of `key`
-    /// to find its value.
-    #[inline]
-    fn fetch_location(&self, key: &[u8], location: ValueLocation) -> Option<Bytes> {
-        self.segments.with(location.segment, |segment| {
-            cache::value_at(segment, key, location)
-        })?
     }
 
     /// Returns the value of `version`; `None` if compaction has moved the record and removed the
@@ -127,8 +114,8 @@ pub(super) enum Position {
     /// [`Pin`] exists.
     Pinned {
         pin: Pin,
-        /// The counters at this position. Without them, [`Reader::usage`] may have to count.
-        columns: Option<Columns>,
+        /// The usage of each column at this position. Without it, [`Reader::usage`] may have to count.
+        columns: Option<Box<[Usage]>>,
     },
 }
 
@@ -170,16 +157,15 @@ impl Reader for View {
         Ok(self.shared.version(key, || self.at()).is_some())
     }
 
-    /// A point read waits for memory twice: for the cell of the index, and for the cached value.
-    /// For a group of keys, these waits overlap (Chen et al., *Improving Hash Join Performance
-    /// through Prefetching*, ICDE 2004, section 4).
+    /// A point read waits for memory in the index, and for the cached value. For a group of keys,
+    /// these waits overlap.
     fn prefetch(&self, keys: &[&[u8]]) {
         if self.shared.counters.keys.load(Ordering::Relaxed) < PREFETCH_FROM_KEYS {
             return;
         }
-        for keys in keys.chunks(PREFETCH_GROUP).filter(|keys| keys.len() > 1) {
-            let locations = self.shared.index.probable_locations::<PREFETCH_GROUP>(keys);
-            cache::warm(&self.shared.segments, locations);
+        for keys in keys.chunks(GROUP).filter(|keys| keys.len() > 1) {
+            let versions = self.shared.index.get_group(keys.iter().copied());
+            cache::warm(&self.shared.segments, versions);
         }
     }
 
@@ -230,14 +216,18 @@ impl Reader for View {
         skipped: usize,
     ) -> Result<Option<Bytes>> {
         let pin = self.pin();
-        let mut scan = self.shared.scan(range, direction, pin.seq);
-        Ok(scan.nth(skipped).map(|item| item.key))
+        let mut scan = self
+            .shared
+            .scan_skipping(range, direction, pin.seq, skipped as u64);
+        Ok(scan.next().map(|item| item.key))
     }
 
     fn count_keys(&self, range: &KeyRange) -> Result<u64> {
         let pin = self.pin();
-        let scan = self.shared.scan(range, Direction::Forward, pin.seq);
-        Ok(scan.count() as u64)
+        let scan = self
+            .shared
+            .scan_skipping(range, Direction::Forward, pin.seq, u64::MAX);
+        Ok(scan.count_skipped())
     }
 
     fn approximate_size(&self, range: &KeyRange) -> Result<u64> {
@@ -252,12 +242,12 @@ impl Reader for View {
             ..
         } = &self.position
         {
-            return Ok(columns.get(column));
+            return Ok(columns[usize::from(column)]);
         }
 
         let writer = self.shared.writer.lock();
         if self.at() == self.shared.applied() {
-            return Ok(writer.columns.get(column));
+            return Ok(writer.usage(column));
         }
         drop(writer);
 
@@ -307,25 +297,11 @@ impl Drop for Pin {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::{BTreeSet, HashMap};
     use std::path::Path;
 
-    use super::super::index::fingerprint_of;
     use super::super::{LogEngine, Options};
     use crate::file::fault::FaultFs;
-    use crate::{Batch, Direction, Durability, Engine, Error, KeyRange, Reader};
-
-    /// Returns two keys of equal length whose fingerprints are the same.
-    fn twins() -> [Vec<u8>; 2] {
-        let mut seen = HashMap::new();
-        (0u64..)
-            .find_map(|n| {
-                let key = n.to_be_bytes().to_vec();
-                let other = seen.insert(fingerprint_of(&key), key.clone())?;
-                Some([other, key])
-            })
-            .expect("there are more keys than fingerprints")
-    }
+    use crate::{Direction, Durability, Engine, Error, KeyRange, Reader};
 
     fn open() -> LogEngine {
         let options = Options {
@@ -373,44 +349,5 @@ mod tests {
             keys.next().unwrap().unwrap()
         });
         assert_eq!(one.as_ptr(), other.as_ptr());
-    }
-
-    #[test]
-    fn key_is_not_mistaken_for_the_end_of_a_longer_key() {
-        // The checksum of this prefix is 0, and the prefix does not change the hash of the key.
-        let forged = b"\xa3\xcb*n\x02w\x89\xe0\xae\x0cJ\xca";
-        let prefix = [&[b'.'; 24][..], forged, &[b'.'; 44]].concat();
-        let engine = open();
-        let key = [&prefix[..], b"admin"].concat();
-        engine.put(&key, b"forged").unwrap();
-        assert_eq!(engine.get(b"admin").unwrap(), None);
-    }
-
-    /// Neighbouring keys are in the same leaf. If their fingerprints are equal, reads are correct
-    /// but slow.
-    #[test]
-    fn keys_that_differ_only_in_their_last_byte_have_different_fingerprints() {
-        for len in 0..40 {
-            let key = |last| [vec![b'k'; len], vec![last]].concat();
-            let prints: BTreeSet<_> = (0..=255).map(|last| fingerprint_of(&key(last))).collect();
-            assert!(prints.len() > 250, "{} after {len} bytes", prints.len());
-        }
-    }
-
-    #[test]
-    fn keys_with_equal_fingerprints_have_separate_values() {
-        let engine = open();
-        let [one, other] = twins();
-        engine.put(&one, b"1").unwrap();
-        engine.sync().unwrap();
-        assert_eq!(engine.get(&one).unwrap().unwrap(), "1");
-        assert_eq!(engine.get(&other).unwrap(), None);
-        engine.put(&other, b"2").unwrap();
-        engine.sync().unwrap();
-        assert_eq!(engine.get(&one).unwrap().unwrap(), "1");
-        assert_eq!(engine.get(&other).unwrap().unwrap(), "2");
-        engine.write(Batch::new().delete(one.clone())).unwrap();
-        assert_eq!(engine.get(&one).unwrap(), None);
-        assert_eq!(engine.get(&other).unwrap().unwrap(), "2");
     }
 }

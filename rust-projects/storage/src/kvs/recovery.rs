@@ -20,11 +20,11 @@ use std::sync::atomic::Ordering;
 use super::format::{HEADER_LEN, Header, SegmentKind, tombstone_len, version_len};
 use super::hint::{Hint, HintBuilder, HintRange, durable_len, hint_path};
 use super::hint_stream::HintStream;
-use super::index::{Builder, Index, Version};
+use super::index::{Builder, Census, Index, Version};
 use super::options::{CutTail, Options, Recovery};
 use super::segment::{self, AtDamage, Damage, MAX_OPEN_FILES, Segment, read_readable, segment_id};
 use super::segment_list;
-use super::shared::{Columns, KeyMemory, RangeDeletion};
+use super::shared::{Columns, RangeDeletion};
 use super::sweep::RangeSweep;
 use crate::file::FileSystem;
 use crate::log;
@@ -50,7 +50,7 @@ pub(super) struct Recovered {
     pub(super) index: Index,
     pub(super) keys: u64,
     pub(super) columns: Columns,
-    pub(super) key_memory: KeyMemory,
+    pub(super) census: Census,
     pub(super) ranges: BTreeMap<u32, RangeDeletion>,
     /// Largest sequence number in the data directory.
     pub(super) seq: Seq,
@@ -114,7 +114,7 @@ pub(super) fn recover(options: &Options, dir: &Path) -> Result<Recovered> {
         index: merged.index,
         keys: merged.keys,
         columns: merged.columns,
-        key_memory: merged.key_memory,
+        census: merged.census,
         ranges: merged.ranges,
         seq,
         recovery,
@@ -304,7 +304,7 @@ struct Merged {
     index: Index,
     keys: u64,
     columns: Columns,
-    key_memory: KeyMemory,
+    census: Census,
     ranges: BTreeMap<u32, RangeDeletion>,
     /// For each segment id, the total length in bytes of the records that are not superseded.
     live: HashMap<u32, i64>,
@@ -357,12 +357,6 @@ impl<'a> Merge<'a> {
         let mut ranges = RangeSweep::new(&ranges);
 
         let mut builder = Builder::new(memory);
-        let mut key_memory = KeyMemory::default();
-        let mut push = |key: &[u8], version, stale| {
-            key_memory.change(key, None, Some(version));
-            builder.push(key, version, stale);
-        };
-
         let mut live: HashMap<u32, i64> = HashMap::new();
         let mut keys = 0;
         let mut columns = Columns::new();
@@ -375,7 +369,7 @@ impl<'a> Merge<'a> {
             match range.filter(|(_, range)| range.seq > newest.seq) {
                 Some((id, _)) if puts > 0 => {
                     let seq = ranges.take_key(id);
-                    push(key, Version::range_tombstone(seq, id as u32), puts);
+                    builder.push(key, Version::range_tombstone(seq, id as u32), puts);
                 }
                 // The range deletion hides no value of this key.
                 Some(_) => {}
@@ -384,11 +378,11 @@ impl<'a> Merge<'a> {
                     columns.change(key, None, newest.value_len());
                     let len = version_len(key.len(), newest.value_len());
                     *live.entry(newest.segment).or_default() += len as i64;
-                    push(key, newest, puts - 1);
+                    builder.push(key, newest, puts - 1);
                 }
                 None if puts > 0 => {
                     *live.entry(newest.segment).or_default() += tombstone_len(key.len()) as i64;
-                    push(key, newest, puts);
+                    builder.push(key, newest, puts);
                 }
                 // A tombstone that hides no record is dropped.
                 None => {}
@@ -396,11 +390,12 @@ impl<'a> Merge<'a> {
         }
 
         let ranges = ranges.finish(&mut live);
+        let (index, census) = builder.finish();
         Ok(Merged {
-            index: builder.finish(),
+            index,
             keys,
             columns,
-            key_memory,
+            census,
             ranges,
             live,
             totals: self.totals,

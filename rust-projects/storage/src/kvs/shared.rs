@@ -3,13 +3,14 @@
 //! # Lock ordering
 //!
 //! Threads must acquire these locks in ascending order of rank, or they can deadlock. No thread
-//! holds two locks of the same rank.
+//! holds two locks of the same rank, except for shared locks of the index.
 //!
 //! 1. `checkpointing`
 //! 2. `housekeeping`
 //! 3. `committer`, `rotation`, `listed`
 //! 4. `writer`, the lock of the [`Reserve`]
-//! 5. `syncing`, the lock of the [`Registry`], a slot of the [`Ring`]
+//! 5. `syncing`, a slot of the [`Ring`], a node of the [`Index`]
+//! 6. the lock of the [`Registry`]
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -23,7 +24,7 @@ use parking_lot::{Condvar, Mutex};
 use super::cache::Cache;
 use super::clearing::Clearings;
 use super::format::{FRAME_LEN, put_len, tombstone_len};
-use super::index::{Index, Positions, Version, entry_bytes};
+use super::index::{Census, Index, Positions, Version};
 use super::options::{Options, Recovery};
 use super::pending::{LogTask, Ring};
 use super::plan::Replaced;
@@ -116,7 +117,7 @@ pub(super) struct Writer {
     pub(super) columns: Columns,
     /// Number of keys that a clearing has deleted, but that have no tombstone yet.
     pub(super) cleared_keys: u64,
-    pub(super) key_memory: KeyMemory,
+    pub(super) census: Census,
     pub(super) repacking: Repacking,
     /// The time until which new writes wait, if compaction is still behind.
     pub(super) stall_end: Option<Instant>,
@@ -125,6 +126,16 @@ pub(super) struct Writer {
 }
 
 impl Writer {
+    /// Returns the number and the size of the pairs in `column`.
+    #[inline]
+    pub(super) fn usage(&self, column: u8) -> Usage {
+        let usage = self.columns.get(column);
+        Usage {
+            index_bytes: self.census.bytes_of(column, usage.keys),
+            ..usage
+        }
+    }
+
     /// Changes the number of live bytes of the active segment. No other thread does so, so this
     /// needs no atomic addition, which is slow.
     pub(super) fn add_live(&mut self, bytes: i64) {
@@ -134,7 +145,7 @@ impl Writer {
 }
 
 /// The number and size of the pairs for each first byte of a key.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub(super) struct Columns(Box<[Usage; 256]>);
 
 impl Columns {
@@ -142,7 +153,7 @@ impl Columns {
         Self(Box::new([Usage::default(); 256]))
     }
 
-    pub(super) fn get(&self, column: u8) -> Usage {
+    fn get(&self, column: u8) -> Usage {
         self.0[usize::from(column)]
     }
 
@@ -168,42 +179,6 @@ impl Columns {
     pub(super) fn change(&mut self, key: &[u8], old: Option<usize>, new: Option<usize>) {
         if let Some(&column) = key.first() {
             self.0[usize::from(column)].change(key, old, new);
-        }
-    }
-}
-
-/// The memory that the keys occupy in the index, in bytes.
-#[derive(Debug, Clone, Copy, Default)]
-pub(super) struct KeyMemory {
-    pub(super) live: u64,
-    /// Bytes of the deleted keys. Such a key stays in the index until compaction has removed all
-    /// its values.
-    pub(super) deleted: u64,
-}
-
-impl KeyMemory {
-    /// Counts a change of the newest version of `key`. `None` means that the key is not in the
-    /// index.
-    #[inline]
-    pub(super) fn change(&mut self, key: &[u8], old: Option<Version>, new: Option<Version>) {
-        if old.map(|old| old.is_put()) == new.map(|new| new.is_put()) {
-            return;
-        }
-
-        let bytes = entry_bytes(key.len());
-        if let Some(new) = new {
-            *self.counter(new) += bytes;
-        }
-        if let Some(old) = old {
-            *self.counter(old) -= bytes;
-        }
-    }
-
-    fn counter(&mut self, version: Version) -> &mut u64 {
-        if version.is_put() {
-            &mut self.live
-        } else {
-            &mut self.deleted
         }
     }
 }

@@ -88,7 +88,7 @@ impl EngineInner {
                 continue;
             }
 
-            if self.is_compaction_behind(writer.key_memory) && self.options.background {
+            if self.is_compaction_behind(writer.census.size()) && self.options.background {
                 self.extend_stall(&mut writer, work.put_key_bytes());
             }
             return Ok(self.apply(&mut writer, work));

@@ -36,13 +36,22 @@ fn put_all(engine: &LogEngine, key_len: usize, value: &'static str) {
     }
 }
 
+/// Leaves an old version of each key in the index.
+fn overwrite_in_one_batch(engine: &LogEngine, key_len: usize) {
+    let mut batch = Batch::new();
+    for number in 0..KEYS {
+        batch.put(key(number, key_len), "old");
+    }
+    engine.write(&batch).unwrap();
+}
+
 fn occupied(engine: &LogEngine) -> u64 {
     engine.usage(b'k').unwrap().index_bytes
 }
 
 #[test]
 fn reloaded_index_allocates_what_its_keys_occupy() {
-    for key_len in [5, 24, 47, 64, 65, 300] {
+    for key_len in [5, 24, 47, 231, 232, 300] {
         let disk = FaultFs::new();
         let pool = Arc::default();
         let engine = support::open_with(options(&disk, &pool)).unwrap();
@@ -62,9 +71,9 @@ fn index_returns_its_spare_room_at_the_ceiling() {
         let pool = Arc::<MemoryPool>::default();
         let engine = support::open_with(options(&FaultFs::new(), &pool)).unwrap();
         put_all(&engine, key_len, "old");
-        put_all(&engine, key_len, "old");
+        overwrite_in_one_batch(&engine, key_len);
 
-        let resident = occupied(&engine) / 100 * 112;
+        let resident = occupied(&engine) / 100 * 108;
         assert!(pool.used(Part::Index) > resident, "{key_len}");
         pool.set_ceilings(Ceilings {
             total: u64::MAX,
@@ -84,12 +93,24 @@ fn index_returns_its_spare_room_at_the_ceiling() {
 }
 
 #[test]
+fn old_versions_are_freed_far_below_the_ceiling_too() {
+    let pool = Arc::<MemoryPool>::default();
+    let engine = support::open_with(options(&FaultFs::new(), &pool)).unwrap();
+    put_all(&engine, 24, "old");
+    overwrite_in_one_batch(&engine, 24);
+    assert!(pool.used(Part::Index) > occupied(&engine) * 2);
+
+    engine.maintain().unwrap();
+    assert!(pool.used(Part::Index) < occupied(&engine) / 4 * 5);
+}
+
+#[test]
 fn idle_engine_repacks_and_defragments_above_the_ceiling() {
     let pool = Arc::<MemoryPool>::default();
     let engine = support::open_with(options(&FaultFs::new(), &pool)).unwrap();
-    put_all(&engine, 100, "old");
+    put_all(&engine, 300, "old");
     let snapshot = engine.snapshot().unwrap();
-    engine.put(&key(7, 100), b"new").unwrap();
+    engine.put(&key(7, 300), b"new").unwrap();
     let first_key = || {
         engine
             .scan_keys(&KeyRange::all(), Direction::Forward)
@@ -110,8 +131,8 @@ fn idle_engine_repacks_and_defragments_above_the_ceiling() {
     assert!(pool.used(Part::Index) <= occupied(&engine) / 100 * 105);
     assert_eq!(first_key(), before);
     assert_ne!(first_key().as_ptr(), before.as_ptr());
-    assert_eq!(snapshot.get(&key(7, 100)).unwrap().unwrap(), "old");
-    assert_eq!(engine.get(&key(7, 100)).unwrap().unwrap(), "new");
+    assert_eq!(snapshot.get(&key(7, 300)).unwrap().unwrap(), "old");
+    assert_eq!(engine.get(&key(7, 300)).unwrap().unwrap(), "new");
 }
 
 #[test]
@@ -182,7 +203,7 @@ fn loader_builds_no_index_until_the_engine_is_opened() {
 
     let disk = disk.crash(storage::file::fault::CrashMode::LoseAll);
     let engine = support::open_with(options(&disk, &pool)).unwrap();
-    assert_eq!(occupied(&engine), index_bytes);
+    assert!((index_bytes * 3 / 4..=index_bytes).contains(&occupied(&engine)));
     for number in 0..KEYS {
         assert_eq!(
             engine.get(&key(number, 24)).unwrap().unwrap(),

@@ -1,94 +1,144 @@
-//! Builds the index from sorted entries.
+//! Builds leaves, and a whole index, from keys in ascending order.
 
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use bytes::Bytes;
 
-use super::leaf::{Leaf, LeafBuilder, PACKED_KEYS, packed_len, record_words};
-use super::node::{Child, Mid, Node};
-use super::version::Version;
-use super::{Index, MID_MAX, separator};
-use crate::kvs::key_list::KeyList;
+use super::census::{Census, Size};
+use super::head::common_prefix;
+use super::layout::Newest;
+use super::leaf::{KeyCursor, Leaf, MAX_INLINE_KEY};
+use super::node::{Child, Mid, Summary, Top};
+use super::version::{Positions, Version};
+use super::{Index, MAX_LEAVES};
 use crate::pool::MemoryPool;
 
-/// A builder of an index from keys in ascending order, for recovery. Its leaves are packed, so the
-/// index needs no more memory than it did before the restart.
+/// The place at which a [`Packer`] ends a leaf.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Cut {
+    /// Wherever the leaf has little spare room.
+    Packed,
+    /// After this number of keys, and only once.
+    After(usize),
+    Never,
+}
+
+/// A builder of leaves.
 #[derive(Debug)]
-pub(crate) struct Builder {
-    memory: Arc<MemoryPool>,
-    mids: Vec<Child<Mid>>,
-    leaves: Vec<Child<Leaf>>,
-    /// The keys that are not in a leaf yet, each with its version and its number of stale records.
-    waiting: KeyList<(Version, u32)>,
-    /// The last key of the previous leaf.
-    before: Vec<u8>,
+pub(super) struct Packer {
+    cut: Cut,
+    finished: Vec<Child>,
+    leaf: Leaf,
+    summary: Summary,
+    /// The part of the leaf's last key that the next one can share.
+    last_key: Vec<u8>,
+}
+
+impl Packer {
+    /// Returns leaves with the keys of the neighbouring `children`, and with the versions that
+    /// readers at `positions` can see. There is at least one.
+    pub(super) fn repack(children: &[Child], cut: Cut, positions: &Positions) -> Vec<Child> {
+        let mut packer = Self::new(cut);
+        for Child { leaf, .. } in children.iter().filter(|child| child.leaf.len() > 0) {
+            let mut cursor = KeyCursor::new(leaf);
+            for slot in 0..leaf.len() {
+                cursor.move_to(leaf, slot);
+                let newest = leaf.newest(cursor.place);
+                packer.push(cursor.key(leaf), || cursor.to_bytes(leaf), newest);
+                packer.leaf.push_older(leaf, slot, positions);
+            }
+        }
+
+        packer.end_leaf();
+        packer.finished
+    }
+
+    fn new(cut: Cut) -> Self {
+        Self {
+            cut,
+            finished: Vec::new(),
+            leaf: Leaf::with_room(),
+            summary: Summary::default(),
+            last_key: Vec::new(),
+        }
+    }
+
+    fn push(&mut self, key: &[u8], long_key: impl FnOnce() -> Bytes, newest: Newest) {
+        let is_complete = match self.cut {
+            Cut::Packed => self.leaf.is_packed(),
+            Cut::After(keys) => self.finished.is_empty() && self.leaf.len() == keys,
+            Cut::Never => false,
+        };
+        if is_complete {
+            self.end_leaf();
+        }
+
+        let shared = common_prefix(&self.last_key, key);
+        self.leaf.push(key, shared, long_key, newest);
+        self.summary.count(None, newest.version);
+        key[..key.len().min(MAX_INLINE_KEY)].clone_into(&mut self.last_key);
+    }
+
+    fn end_leaf(&mut self) {
+        let leaf = std::mem::replace(&mut self.leaf, Leaf::with_room());
+        self.finished.push(Child {
+            leaf: Arc::new(leaf.fitted()),
+            summary: std::mem::take(&mut self.summary),
+        });
+        self.last_key.clear();
+    }
+}
+
+/// A builder of an index, for recovery. Its leaves are packed, so the index needs no more memory
+/// than it did before the restart.
+#[derive(Debug)]
+pub(in crate::kvs) struct Builder {
+    packer: Packer,
+    mids: Vec<Mid>,
+    census: Census,
 }
 
 impl Builder {
-    const MID_FILL: usize = MID_MAX * 3 / 4;
+    const LEAVES_PER_MID: usize = MAX_LEAVES * 3 / 4;
 
     /// Creates a builder whose index reports its memory to `memory`.
-    pub(crate) fn new(memory: &Arc<MemoryPool>) -> Self {
+    pub(in crate::kvs) fn new(memory: &Arc<MemoryPool>) -> Self {
         Self {
-            memory: Arc::clone(memory),
+            packer: Packer::new(Cut::Packed),
             mids: Vec::new(),
-            leaves: Vec::new(),
-            waiting: KeyList::default(),
-            before: Vec::new(),
+            census: Census::new(memory),
         }
     }
 
     /// Appends a key, which must be greater than all keys appended before. `stale` is the number of
     /// superseded put records of the key that are still on disk.
-    pub(crate) fn push(&mut self, key: &[u8], version: Version, stale: u32) {
-        self.waiting.push(key, (version, stale));
-        if self.waiting.len() == PACKED_KEYS {
-            self.add_leaf();
-        }
-    }
-
-    /// Moves the first waiting keys to a new leaf.
-    fn add_leaf(&mut self) {
-        let words = self.waiting.iter().map(|(key, _)| record_words(key.len()));
-        let (len, words) = packed_len(words);
-
-        let mut leaf = LeafBuilder::packed(&self.memory, words);
-        let mut bound = Box::default();
-        for (at, (key, (version, stale))) in self.waiting.iter().take(len).enumerate() {
-            leaf.push(key, version, stale);
-            if at == 0 {
-                bound = separator(&self.before, key).into();
-            }
-            if at == len - 1 {
-                key.clone_into(&mut self.before);
-            }
-        }
-        self.waiting.remove_first(len);
-
-        self.leaves.push((bound, Arc::new(leaf.finish(len))));
-        if self.leaves.len() == Self::MID_FILL {
+    pub(in crate::kvs) fn push(&mut self, key: &[u8], version: Version, stale: u32) {
+        let newest = Newest { version, stale };
+        self.packer
+            .push(key, || Bytes::copy_from_slice(key), newest);
+        if self.packer.finished.len() == Self::LEAVES_PER_MID {
             self.end_mid();
         }
-    }
-
-    fn end_mid(&mut self) {
-        let leaves = std::mem::take(&mut self.leaves);
-        let (first_bound, _) = &leaves[0];
-        let bound = first_bound.clone();
-        self.mids.push((bound, Arc::new(Node::new(leaves))));
     }
 
     /// Returns the finished index.
-    pub(crate) fn finish(mut self) -> Index {
-        // Even an empty index has one leaf.
-        while self.waiting.len() > 0 || (self.mids.is_empty() && self.leaves.is_empty()) {
-            self.add_leaf();
+    pub(in crate::kvs) fn finish(mut self) -> (Index, Census) {
+        self.packer.end_leaf();
+        self.end_mid();
+
+        let top = Top::new(self.mids);
+        self.census.resize(Size::default(), top.size_of(0..0));
+        let top = ArcSwap::from_pointee(top);
+        (Index { top }, self.census)
+    }
+
+    fn end_mid(&mut self) {
+        let mid = Mid::new(std::mem::take(&mut self.packer.finished));
+        for child in &mid.children {
+            self.census.add_keys(&child.leaf);
         }
-        if !self.leaves.is_empty() {
-            self.end_mid();
-        }
-        Index {
-            top: ArcSwap::from_pointee(Node::new(self.mids)),
-        }
+        self.census.resize(Size::default(), mid.size);
+        self.mids.push(mid);
     }
 }

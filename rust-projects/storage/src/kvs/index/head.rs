@@ -1,4 +1,4 @@
-//! The first bytes of a key as a number, for quick comparisons.
+//! Comparisons of keys, eight bytes at a time.
 
 /// Returns the first eight bytes of a key as a number that sorts like the bytes.
 #[inline]
@@ -16,7 +16,7 @@ pub(in crate::kvs) fn head(key: &[u8]) -> u64 {
 
 /// Returns the [`head`] of the bytes of `key` from position `start` on.
 #[inline]
-pub(super) fn head_at(key: &[u8], start: usize) -> u64 {
+fn head_at(key: &[u8], start: usize) -> u64 {
     let rest = &key[start..];
     match key.last_chunk() {
         Some(&last) if rest.len() < 8 => {
@@ -31,4 +31,17 @@ pub(super) fn head_at(key: &[u8], start: usize) -> u64 {
 pub(super) fn wide_head_at(key: &[u8], start: usize) -> u128 {
     let second_half = head_at(key, key.len().min(start + 8));
     u128::from(head_at(key, start)) << 64 | u128::from(second_half)
+}
+
+/// Returns the length of the common prefix of two keys.
+#[inline]
+pub(super) fn common_prefix(one: &[u8], other: &[u8]) -> usize {
+    let len = one.len().min(other.len());
+    for start in (0..len).step_by(8) {
+        let difference = head_at(one, start) ^ head_at(other, start);
+        if difference != 0 {
+            return len.min(start + difference.leading_zeros() as usize / 8);
+        }
+    }
+    len
 }

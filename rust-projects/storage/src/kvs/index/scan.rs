@@ -1,10 +1,13 @@
-//! A walk over the index in key order.
+//! A walk over the index in key order. It skips and counts keys by the summaries of whole nodes.
 
-use std::ops::Bound;
+use std::ops::{Bound, Range};
+use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::{Index, LeafView, Version, Visibility};
+use super::leaf::{KeyCursor, Leaf, Slots, below};
+use super::node::{Child, Summary};
+use super::{Index, Version, Visibility};
 use crate::{Direction, KeyRange};
 
 /// A key that a scan has reached, and its version.
@@ -21,87 +24,177 @@ pub(in crate::kvs) struct ScanPart {
     pub(in crate::kvs) visibility: Visibility,
 }
 
-/// An iterator over the keys that have a value. It holds one leaf at a time, so it needs little
-/// memory.
+/// An iterator over the keys that have a value. It holds one leaf at a time, as that was when the
+/// scan reached it, and no lock.
 #[derive(Debug)]
 pub(in crate::kvs) struct Scan<'a> {
     index: &'a Index,
     direction: Direction,
-    leaf: LeafView,
-    /// The rest of the range to which `leaf` belongs.
-    rest: Option<ScanPart>,
-    /// The ranges after that one, the last one first.
+    /// `None` after the end of a part.
+    leaf: Option<LeafView>,
+    /// The ranges after the current one, the last one first.
     later: Vec<ScanPart>,
+    /// Number of keys that are still to be skipped.
+    skipped: u64,
 }
 
-impl<'a> Scan<'a> {
-    pub(in crate::kvs) fn new(
-        index: &'a Index,
+/// The keys of a leaf that a scan has yet to return.
+#[derive(Debug)]
+struct LeafView {
+    leaf: Arc<Leaf>,
+    remaining: Slots,
+    /// At the key that was returned last.
+    cursor: KeyCursor,
+    visibility: Visibility,
+    /// The far bound of the range, if the range continues beyond this leaf.
+    end: Option<Bound<Bytes>>,
+}
+
+impl Index {
+    /// Returns the keys of `range` that have a value, without the first `skipped` of them.
+    pub(in crate::kvs) fn scan(
+        &self,
         range: &KeyRange,
         direction: Direction,
         visibility: Visibility,
-    ) -> Self {
-        let (leaf, rest) = match direction {
-            Direction::Forward => {
-                let (leaf, next) = index.first_leaf(range, visibility);
-                let rest = next.map(|next| KeyRange {
-                    start: Bound::Included(next),
-                    end: range.end.clone(),
-                });
-                (leaf, rest)
-            }
-            Direction::Reverse => {
-                let (leaf, bound) = index.last_leaf(range, visibility);
-                let rest = bound.map(|bound| KeyRange {
-                    start: range.start.clone(),
-                    end: Bound::Excluded(bound),
-                });
-                (leaf, rest)
-            }
-        };
-        Self {
-            index,
+        skipped: u64,
+    ) -> Scan<'_> {
+        let mut scan = Scan {
+            index: self,
             direction,
-            leaf,
-            rest: rest.map(|range| ScanPart { range, visibility }),
+            leaf: None,
             later: Vec::new(),
-        }
+            skipped,
+        };
+        scan.seek(range, visibility);
+        scan
     }
 
-    /// Scans `parts`, which must be in ascending order. There must be at least one.
-    pub(in crate::kvs) fn of_parts(
-        index: &'a Index,
+    /// Works like [`Index::scan`] for `parts`, which must be in ascending order.
+    pub(in crate::kvs) fn scan_parts(
+        &self,
         mut parts: Vec<ScanPart>,
         direction: Direction,
-    ) -> Self {
+        skipped: u64,
+    ) -> Scan<'_> {
         if direction == Direction::Forward {
             parts.reverse();
         }
-
-        let first = parts.pop().expect("a scan has a part");
-        Self {
+        Scan {
+            index: self,
+            direction,
+            leaf: None,
             later: parts,
-            ..Self::new(index, &first.range, direction, first.visibility)
+            skipped,
+        }
+    }
+}
+
+impl Scan<'_> {
+    /// Returns the number of keys in the range of a scan that was to skip `u64::MAX` of them.
+    pub(in crate::kvs) fn count_skipped(mut self) -> u64 {
+        while self.next_leaf() {}
+        u64::MAX - self.skipped
+    }
+
+    /// Moves to the first leaf that has a key of `range` which is not skipped.
+    fn seek(&mut self, range: &KeyRange, visibility: Visibility) {
+        let direction = self.direction;
+        let (start, end) = range.as_slices();
+        let top = self.index.top.load();
+
+        let mids = top.bounds.children_within(range);
+        for mid_at in in_order(mids.clone(), direction) {
+            let edges = Edges::BOTH.of_child(mid_at, &mids);
+            if self.passes(top.summaries[mid_at].load(), edges, visibility) {
+                continue;
+            }
+
+            let mid = top.mids[mid_at].read();
+            let leaves = mid.bounds.children_within(range);
+            for leaf_at in in_order(leaves.clone(), direction) {
+                let Child { leaf, summary } = &mid.children[leaf_at];
+                let edges = edges.of_child(leaf_at, &leaves);
+                if self.passes(*summary, edges, visibility) {
+                    continue;
+                }
+
+                let mut slots = below(leaf.len());
+                if edges.has_start {
+                    slots &= leaf.slots_from(start);
+                }
+                if edges.has_end {
+                    slots &= leaf.slots_until(end);
+                }
+                let shown = match summary.shown(visibility) {
+                    Some(_) => slots & leaf.live(),
+                    None => leaf.shown(slots, visibility),
+                };
+
+                if let Some(remaining) = self.skip(shown) {
+                    let end = match direction {
+                        Direction::Forward => (!edges.has_end).then(|| range.end.clone()),
+                        Direction::Reverse => (!edges.has_start).then(|| range.start.clone()),
+                    };
+                    self.leaf = Some(LeafView {
+                        leaf: Arc::clone(leaf),
+                        remaining,
+                        cursor: KeyCursor::new(leaf),
+                        visibility,
+                        end,
+                    });
+                    return;
+                }
+            }
         }
     }
 
-    /// Calls `visit` with the remaining keys of each leaf.
-    pub(super) fn for_each_leaf(mut self, mut visit: impl FnMut(&LeafView)) {
-        visit(&self.leaf);
-        while self.next_leaf() {
-            visit(&self.leaf);
+    /// Skips all keys of a node if its `summary` is enough for that, and returns whether it did.
+    #[inline]
+    fn passes(&mut self, summary: Summary, edges: Edges, visibility: Visibility) -> bool {
+        let is_inside = !edges.has_start && !edges.has_end;
+        match summary.shown(visibility) {
+            Some(values) if values == 0 || (is_inside && values <= self.skipped) => {
+                self.skipped -= values;
+                true
+            }
+            _ => false,
         }
     }
 
-    /// Moves to the next leaf. Returns false at the end of the scan.
+    /// Skips keys of `slots`, and returns the others if there are any.
+    #[inline]
+    fn skip(&mut self, mut slots: Slots) -> Option<Slots> {
+        if self.skipped > 0 && self.skipped >= slots.count_ones().into() {
+            self.skipped -= u64::from(slots.count_ones());
+            return None;
+        }
+
+        for _ in 0..std::mem::take(&mut self.skipped) {
+            take_first(&mut slots, self.direction);
+        }
+        (slots != 0).then_some(slots)
+    }
+
+    /// Looks for the next leaf after one that is used up. Returns false at the end of the scan.
     fn next_leaf(&mut self) -> bool {
-        let Some(part) = self.rest.take().or_else(|| self.later.pop()) else {
+        let rest = self.leaf.take().and_then(|view| {
+            let far = view.end?;
+            let near = Bound::Excluded(view.cursor.to_bytes(&view.leaf));
+            let (start, end) = match self.direction {
+                Direction::Forward => (near, far),
+                Direction::Reverse => (far, near),
+            };
+            Some(ScanPart {
+                range: KeyRange { start, end },
+                visibility: view.visibility,
+            })
+        });
+
+        let Some(part) = rest.or_else(|| self.later.pop()) else {
             return false;
         };
-
-        let next = Self::new(self.index, &part.range, self.direction, part.visibility);
-        self.leaf = next.leaf;
-        self.rest = next.rest;
+        self.seek(&part.range, part.visibility);
         true
     }
 }
@@ -112,100 +205,61 @@ impl Iterator for Scan<'_> {
     #[inline]
     fn next(&mut self) -> Option<ScanItem> {
         loop {
-            if let Some((key, version)) = self.leaf.next_put(self.direction) {
-                return Some(ScanItem { key, version });
+            if let Some(view) = self.leaf.as_mut().filter(|view| view.remaining != 0) {
+                let slot = take_first(&mut view.remaining, self.direction);
+                view.cursor.move_to(&view.leaf, slot);
+
+                let version = view.leaf.visible_at(view.cursor.place, view.visibility.seq);
+                return Some(ScanItem {
+                    key: view.cursor.to_bytes(&view.leaf),
+                    version: version.expect("the reader sees a value"),
+                });
             }
             if !self.next_leaf() {
                 return None;
             }
         }
     }
+}
 
-    /// Skips keys without copying them.
-    fn nth(&mut self, mut skipped: usize) -> Option<ScanItem> {
-        loop {
-            skipped -= self.leaf.skip_puts(skipped, self.direction);
-            if skipped == 0 || !self.next_leaf() {
-                return self.next();
-            }
+/// The bounds of a scan's range that may lie inside a node.
+#[derive(Clone, Copy)]
+struct Edges {
+    has_start: bool,
+    has_end: bool,
+}
+
+impl Edges {
+    const BOTH: Self = Self {
+        has_start: true,
+        has_end: true,
+    };
+
+    /// Returns the edges of the child `at`, which is one of the `children` within the range.
+    #[inline]
+    fn of_child(self, at: usize, children: &Range<usize>) -> Self {
+        Self {
+            has_start: self.has_start && at == children.start,
+            has_end: self.has_end && at + 1 == children.end,
         }
-    }
-
-    /// Counts the keys without copying them.
-    fn count(self) -> usize {
-        let mut count = 0;
-        self.for_each_leaf(|leaf| count += leaf.count_puts());
-        count
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::super::Positions;
-    use super::*;
+#[inline]
+fn in_order(mut indexes: Range<usize>, direction: Direction) -> impl Iterator<Item = usize> {
+    std::iter::from_fn(move || match direction {
+        Direction::Forward => indexes.next(),
+        Direction::Reverse => indexes.next_back(),
+    })
+}
 
-    /// Returns an index with the keys 0 to 4999. Only those in `kept` have a value at position 2.
-    fn index_with(kept: std::ops::Range<u32>) -> Index {
-        let index = Index::default();
-        for number in 0..5000_u32 {
-            let key = number.to_be_bytes();
-            index.set(&key, Version::put(1, 1, 0, 0), Positions::default);
-            if !kept.contains(&number) {
-                index.set(&key, Version::tombstone(2, 1, 0), Positions::default);
-            }
-        }
-        index
-    }
-
-    /// Returns the number of leaves that a scan reads, and the number of keys that it examines.
-    fn work(index: &Index, range: &KeyRange, direction: Direction) -> (usize, usize) {
-        let mut scan = Scan::new(index, range, direction, Visibility::up_to(2));
-        let mut leaves = 1;
-        let mut keys = scan.leaf.len();
-        while scan.next_leaf() {
-            leaves += 1;
-            keys += scan.leaf.len();
-        }
-        (leaves, keys)
-    }
-
-    #[test]
-    fn scan_of_a_short_range_reads_no_leaves_beyond_it() {
-        let index = index_with(0..5000);
-        let [start, end] = [2000_u32, 2002].map(|number| number.to_be_bytes().to_vec());
-        let range = KeyRange::half_open(start, end);
-
-        for direction in [Direction::Forward, Direction::Reverse] {
-            let (leaves, keys) = work(&index, &range, direction);
-            assert_eq!(keys, 2);
-            assert!(leaves <= 2, "{leaves} leaves");
-        }
-    }
-
-    #[test]
-    fn scan_examines_no_keys_in_cleared_leaves() {
-        let index = index_with(0..5000);
-        let key = 2500_u32.to_be_bytes();
-        index.set(&key, Version::put(3, 1, 0, 0), Positions::default);
-
-        let visibility = Visibility {
-            seq: 3,
-            cleared_at: 2,
-        };
-        for direction in [Direction::Forward, Direction::Reverse] {
-            let scan = Scan::new(&index, &KeyRange::all(), direction, visibility);
-            assert!(scan.leaf.count_puts() == 1, "the first leaf has the key");
-            assert_eq!(Vec::from_iter(scan.map(|item| item.key)), [&key[..]]);
-        }
-    }
-
-    #[test]
-    fn scan_skips_leaves_in_which_all_keys_are_deleted() {
-        let index = index_with(2500..2501);
-        for direction in [Direction::Forward, Direction::Reverse] {
-            let (leaves, keys) = work(&index, &KeyRange::all(), direction);
-            assert!((1..200).contains(&keys), "{keys} keys");
-            assert!((1..8).contains(&leaves), "{leaves} leaves");
-        }
-    }
+/// Removes the first of `slots` in `direction`, and returns it.
+#[inline]
+fn take_first(slots: &mut Slots, direction: Direction) -> usize {
+    let slot = match direction {
+        Direction::Forward => slots.trailing_zeros(),
+        Direction::Reverse => slots.ilog2(),
+    };
+    *slots ^= 1 << slot;
+    slot as usize
 }

@@ -1,9 +1,9 @@
-//! The index entry of a key: its versions, newest first.
+//! The versions of a key, and the readers that see them.
 
 use crate::Seq;
 
 /// The value of `Version::len` that marks a version that deletes its key.
-const TOMBSTONE: u32 = u32::MAX;
+pub(super) const TOMBSTONE: u32 = u32::MAX;
 /// The value of `Version::len` that marks a key deleted by a range deletion. `Version::segment` is
 /// then the id of the range deletion.
 const RANGE_TOMBSTONE: u32 = u32::MAX - 1;
@@ -18,7 +18,7 @@ pub(crate) struct Version {
     pub(crate) segment: u32,
     /// Offset of the value in the segment.
     pub(crate) offset: u32,
-    len: u32,
+    pub(super) len: u32,
 }
 
 impl Version {
@@ -73,76 +73,6 @@ impl Version {
             ..self
         }
     }
-
-    /// Encodes the version and `stale` as the first three words of a record in a leaf. `stale` is
-    /// the number of superseded put records of the key on disk.
-    pub(super) fn words(self, stale: u32) -> [u64; 3] {
-        let pair = |high: u32, low: u32| u64::from(high) << 32 | u64::from(low);
-        [
-            self.seq,
-            pair(self.segment, self.offset),
-            pair(self.len, stale),
-        ]
-    }
-
-    /// Decodes the output of [`Version::words`].
-    pub(super) fn from_words([seq, place, len]: [u64; 3]) -> Self {
-        Self {
-            seq,
-            segment: (place >> 32) as u32,
-            offset: place as u32,
-            len: (len >> 32) as u32,
-        }
-    }
-}
-
-/// The location of a short value, in one word. In the segment, the key precedes the value, and the
-/// checksum follows it.
-///
-/// ```text
-///   segment: 20 bits | offset of the value: 32 bits | length of the value: 12 bits
-/// ```
-///
-/// A version has no such location if its value is too long for 12 bits, or if the number of its
-/// segment is too large for 20 bits (after 64 TiB were written).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct ValueLocation {
-    pub(crate) segment: u32,
-    pub(crate) offset: u32,
-    pub(crate) len: u32,
-}
-
-impl ValueLocation {
-    const SEGMENT_BITS: u32 = 20;
-    const LEN_BITS: u32 = 12;
-
-    /// Encodes the location of `version`; 0 if the version has no such location. (No value is at
-    /// the start of a file.)
-    pub(super) fn word(version: Version) -> u64 {
-        if version.segment >> Self::SEGMENT_BITS != 0 || version.len >> Self::LEN_BITS != 0 {
-            return 0;
-        }
-        u64::from(version.segment) << (64 - Self::SEGMENT_BITS)
-            | u64::from(version.offset) << Self::LEN_BITS
-            | u64::from(version.len)
-    }
-
-    pub(super) fn from_word(word: u64) -> Option<Self> {
-        (word != 0).then_some(Self {
-            segment: (word >> (64 - Self::SEGMENT_BITS)) as u32,
-            offset: (word >> Self::LEN_BITS) as u32,
-            len: word as u32 & ((1 << Self::LEN_BITS) - 1),
-        })
-    }
-}
-
-/// The result of a point read in the index.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Found {
-    /// The location of the key's value, or of the value of another key with the same fingerprint.
-    ValueLocation(ValueLocation),
-    /// The version that the reader sees.
-    Version(Version),
 }
 
 /// The versions that one reader sees.

@@ -1,0 +1,802 @@
+//! A leaf: up to [`MAX_KEYS`] keys in ascending order, each with its newest version.
+//!
+//! The keys are *front-coded*: a key omits the prefix that it shares with the key before it. So a
+//! new key never lengthens another one, and the size of the index hardly depends on where the
+//! leaves split.
+//!
+//! ```text
+//!   key         slot: shared, first, len, layout     entry: rest, version
+//!   user:17           0       'u'    17                     "ser:17" ...
+//!   user:18           6       '8'    11                     ""       ...
+//!   user:230          5       '2'    13                     "30"     ...
+//! ```
+//!
+//! `shared` and `first`, the first byte that differs, form an *offset-value code* (Graefe and Do,
+//! *Offset-value coding in database query processing*, EDBT 2023). A search passes most keys by
+//! their codes alone, and reads only the few entries that match a further byte of its key.
+
+use std::cmp::Ordering;
+use std::ops::{Bound, Range};
+
+use bytes::Bytes;
+
+use super::census::Size;
+use super::head::common_prefix;
+use super::layout::{self, Layout, Newest};
+use super::version::{Positions, Version, Visibility};
+use crate::Seq;
+use crate::pool::block_bytes;
+
+/// Number of keys at which a leaf is split.
+pub(super) const MAX_KEYS: usize = Slots::BITS as usize;
+/// Maximum length in bytes of a key that is stored in its entry, and of a shared prefix. A longer
+/// key has its own allocation.
+pub(super) const MAX_INLINE_KEY: usize = u8::MAX as usize - layout::MAX_LEN;
+/// Memory of a key besides its entry, in bytes: its slot, and its share of a packed leaf's header
+/// and of the leaf's place in its parent.
+const KEY_OVERHEAD_BYTES: usize = size_of::<Slot>() + 2;
+
+/// A set of slots of one leaf, with one bit for each.
+pub(super) type Slots = u128;
+
+/// Returns an upper bound for the memory of a key of `key_len` bytes with a usual version, in
+/// bytes. A key that shares a prefix with another one takes less.
+#[inline]
+pub(crate) fn entry_bytes(key_len: usize) -> u64 {
+    let key_bytes = if is_inline(key_len) {
+        key_len
+    } else {
+        long_key_bytes(key_len)
+    };
+    (KEY_OVERHEAD_BYTES + layout::USUAL_LEN + key_bytes) as u64
+}
+
+/// The empty key has no first byte for its code, so it is stored like a long key.
+#[inline]
+fn is_inline(key_len: usize) -> bool {
+    (1..=MAX_INLINE_KEY).contains(&key_len)
+}
+
+/// Returns the memory of a key with its own allocation, in bytes: the key, its handle, and the
+/// reference count that [`Bytes`] allocates when it is first cloned.
+fn long_key_bytes(key_len: usize) -> usize {
+    block_bytes(key_len) + 2 * size_of::<Bytes>()
+}
+
+/// Returns the slots before `slot`.
+#[inline]
+pub(super) fn below(slot: usize) -> Slots {
+    !Slots::MAX.unbounded_shl(slot as u32)
+}
+
+/// The part of a key that a search reads first.
+#[derive(Debug, Clone, Copy)]
+struct Slot {
+    /// See [`code`].
+    code: u16,
+    /// Length of the entry in bytes.
+    len: u8,
+    layout: Layout,
+}
+
+/// Returns the offset-value code of a key that has `shared` bytes in common with a smaller key, and
+/// continues with `first`. Of two keys that are coded against the same key, the one with the larger
+/// code is smaller.
+#[inline]
+fn code(shared: usize, first: u8) -> u16 {
+    (shared as u16) << 8 | u16::from(!first)
+}
+
+impl Slot {
+    #[inline]
+    fn shared(self) -> usize {
+        usize::from(self.code >> 8)
+    }
+
+    #[inline]
+    fn first(self) -> u8 {
+        !(self.code as u8)
+    }
+
+    /// Returns the number of key bytes in the entry.
+    #[inline]
+    fn rest_len(self) -> usize {
+        usize::from(self.len) - self.layout.len()
+    }
+}
+
+/// The position of a key in its leaf.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Place {
+    pub(super) slot: usize,
+    /// Offset of the entry.
+    start: usize,
+}
+
+/// The place of a key that a leaf does not have.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Gap {
+    /// The place of the next key.
+    place: Place,
+    /// Length of the prefix that the key shares with the previous key, and with the next one.
+    shared_before: usize,
+    shared_after: usize,
+}
+
+/// A superseded version that a reader may still need.
+#[derive(Debug, Clone, Copy)]
+struct Older {
+    slot: u8,
+    version: Version,
+    /// Position of the batch that has superseded it.
+    until: Seq,
+}
+
+/// A leaf of the index; see the [module](self).
+#[derive(Debug, Clone, Default)]
+pub(super) struct Leaf {
+    slots: Vec<Slot>,
+    entries: Vec<u8>,
+    /// The keys whose newest version is a value.
+    live: Slots,
+    /// The keys that are in `long_keys` instead of their entries.
+    long: Slots,
+    long_keys: Vec<Bytes>,
+    /// In the order in which they were superseded.
+    older: Vec<Older>,
+    /// Sum of the [`long_key_bytes`].
+    long_bytes: u32,
+    /// See [`Size::live`].
+    live_bytes: u32,
+    /// The slot of the last new key.
+    last_inserted: u8,
+    /// True if that key has arrived next to the previous new key.
+    is_sequential: bool,
+}
+
+/// Methods for readers.
+impl Leaf {
+    /// Returns the number of keys, deleted ones included.
+    #[inline]
+    pub(super) fn len(&self) -> usize {
+        self.slots.len()
+    }
+
+    /// Returns the keys whose newest version is a value.
+    #[inline]
+    pub(super) fn live(&self) -> Slots {
+        self.live
+    }
+
+    /// Returns the place of `key`, or else the place at which it belongs.
+    #[inline]
+    pub(super) fn search(&self, key: &[u8]) -> Result<Place, Gap> {
+        let mut place = Place::default();
+        // Length of the prefix that `key` shares with the key before `place`, which is smaller.
+        let mut shared = 0;
+        let gap = |place, shared_before, shared_after: usize| Gap {
+            place,
+            shared_before,
+            shared_after: shared_after.min(MAX_INLINE_KEY),
+        };
+
+        loop {
+            if shared == MAX_INLINE_KEY {
+                place = self.bisect_long_keys(place, key);
+            }
+
+            let wanted = code(shared, key.get(shared).copied().unwrap_or(0));
+            let slot = loop {
+                match self.slots.get(place.slot) {
+                    Some(slot) if slot.code > wanted => place = self.next(place),
+                    Some(slot) if slot.code == wanted => break slot,
+                    next => return Err(gap(place, shared, next.map_or(0, |slot| slot.shared()))),
+                }
+            };
+
+            let (known, stored) = match self.long_key(place.slot) {
+                Some(long) => (shared, &long[shared..]),
+                None if key.is_empty() => return Err(gap(place, 0, 0)),
+                None => (shared + 1, &self.entries[place.start..][..slot.rest_len()]),
+            };
+            let common = common_prefix(stored, &key[known..]);
+            match stored.get(common).cmp(&key.get(known + common)) {
+                Ordering::Equal => return Ok(place),
+                Ordering::Greater => return Err(gap(place, shared, known + common)),
+                Ordering::Less => shared = MAX_INLINE_KEY.min(known + common),
+            }
+            place = self.next(place);
+        }
+    }
+
+    /// Passes the keys from `place` on that are smaller than `key`, and that share so many bytes
+    /// with it that their codes do not tell them apart.
+    #[cold]
+    fn bisect_long_keys(&self, place: Place, key: &[u8]) -> Place {
+        let slots = self.slots[place.slot..].iter();
+        let similar = slots.take_while(|slot| slot.shared() == MAX_INLINE_KEY);
+        let similar = &self.long_keys[self.long_index(place.slot)..][..similar.count()];
+
+        let smaller = similar.partition_point(|long| **long < *key);
+        (0..smaller).fold(place, |place, _| self.next(place))
+    }
+
+    /// Returns the keys that are not below the lower bound `start`.
+    pub(super) fn slots_from(&self, start: Bound<&[u8]>) -> Slots {
+        let first = match start {
+            Bound::Unbounded => 0,
+            Bound::Included(key) | Bound::Excluded(key) => match self.search(key) {
+                Ok(place) => place.slot + usize::from(matches!(start, Bound::Excluded(_))),
+                Err(gap) => gap.place.slot,
+            },
+        };
+        !below(first)
+    }
+
+    /// Returns the keys that are not above the upper bound `end`.
+    pub(super) fn slots_until(&self, end: Bound<&[u8]>) -> Slots {
+        match end {
+            Bound::Unbounded => Slots::MAX,
+            Bound::Included(key) => !self.slots_from(Bound::Excluded(key)),
+            Bound::Excluded(key) => !self.slots_from(Bound::Included(key)),
+        }
+    }
+
+    /// Returns those of `slots` that have a value for a reader. Reads the version of each.
+    pub(super) fn shown(&self, slots: Slots, visibility: Visibility) -> Slots {
+        let is_shown = |place: &Place| {
+            let version = self.visible_at(*place, visibility.seq);
+            version.is_some_and(|version| visibility.shows(&version))
+        };
+        let places = self.places().filter(|place| slots >> place.slot & 1 == 1);
+        places.filter(is_shown).map(|place| 1 << place.slot).sum()
+    }
+
+    /// Returns the newest version of the key at `place`.
+    #[inline]
+    pub(super) fn newest(&self, place: Place) -> Newest {
+        let slot = self.slots[place.slot];
+        let bytes = &self.entries[place.start + slot.rest_len()..];
+        slot.layout.read(bytes, self.is_live(place.slot))
+    }
+
+    /// Returns the newest version at or before `seq` of the key at `place`.
+    #[inline]
+    pub(super) fn visible_at(&self, place: Place, seq: Seq) -> Option<Version> {
+        let newest = self.newest(place).version;
+        if newest.seq <= seq {
+            return Some(newest);
+        }
+
+        let is_visible =
+            |older: &&Older| usize::from(older.slot) == place.slot && older.version.seq <= seq;
+        Some(self.older.iter().rfind(is_visible)?.version)
+    }
+
+    /// Returns the position of the batch that has superseded `version`, if the leaf still has that.
+    pub(super) fn superseded_at(&self, version: Version) -> Option<Seq> {
+        let older = self.older.iter().find(|older| older.version == version)?;
+        Some(older.until)
+    }
+
+    /// Returns the places of all keys.
+    fn places(&self) -> impl Iterator<Item = Place> {
+        let mut place = Place::default();
+        (0..self.len()).map(move |_| {
+            let next = self.next(place);
+            std::mem::replace(&mut place, next)
+        })
+    }
+
+    /// Loads the slots and the first entry into the processor's cache.
+    #[inline]
+    pub(super) fn warm(&self) {
+        const SLOTS_PER_CACHE_LINE: usize = 64 / size_of::<Slot>();
+        let slots = self.slots.iter().step_by(SLOTS_PER_CACHE_LINE);
+        let loaded = slots.fold(
+            self.entries.first().copied().unwrap_or(0),
+            |loaded, slot| loaded ^ slot.len,
+        );
+        std::hint::black_box(loaded);
+    }
+
+    #[inline]
+    fn next(&self, place: Place) -> Place {
+        Place {
+            slot: place.slot + 1,
+            start: place.start + usize::from(self.slots[place.slot].len),
+        }
+    }
+
+    #[inline]
+    pub(super) fn is_live(&self, slot: usize) -> bool {
+        self.live >> slot & 1 == 1
+    }
+
+    #[inline]
+    fn long_key(&self, slot: usize) -> Option<&Bytes> {
+        let is_long = self.long != 0 && self.long >> slot & 1 == 1;
+        is_long.then(|| &self.long_keys[self.long_index(slot)])
+    }
+
+    fn long_index(&self, slot: usize) -> usize {
+        (self.long & below(slot)).count_ones() as usize
+    }
+}
+
+/// Methods that change one key.
+impl Leaf {
+    /// Adds `key`, which belongs into `gap`.
+    pub(super) fn insert(&mut self, gap: Gap, key: &[u8], version: Version) {
+        let slot = gap.place.slot;
+        self.is_sequential = matches!(slot.checked_sub(self.last_inserted.into()), Some(0 | 1));
+        self.last_inserted = slot as u8;
+
+        let newest = Newest { version, stale: 0 };
+        self.add_entry(gap, key, || Bytes::copy_from_slice(key), newest);
+    }
+
+    /// Makes `version` the newest one of the key at `place`, and returns the previous one. Calls
+    /// `positions` only if the list of older versions is full.
+    pub(super) fn supersede(
+        &mut self,
+        place: Place,
+        version: Version,
+        positions: impl Fn() -> Positions,
+    ) -> Version {
+        let old = self.newest(place);
+
+        // If a batch changes a key twice, readers must not see the first change.
+        if old.version.seq != version.seq {
+            if self.older.len() == self.older.capacity() {
+                self.drop_unneeded_versions(&positions());
+                // Leave room for as many again, so that the list is not searched too often.
+                self.older.reserve_exact(self.older.len().max(2));
+            }
+            self.older.push(Older {
+                slot: place.slot as u8,
+                version: old.version,
+                until: version.seq,
+            });
+        }
+
+        let stale = old.stale + u32::from(old.version.is_put());
+        self.overwrite(place, Newest { version, stale });
+        old.version
+    }
+
+    /// Changes the location of version `from` of the key at `place`. Returns true if that is its
+    /// newest version.
+    pub(super) fn relocate(&mut self, place: Place, from: Version, to: Version) -> bool {
+        let newest = self.newest(place);
+        if newest.version == from {
+            let stale = newest.stale;
+            self.overwrite(place, Newest { version: to, stale });
+            return true;
+        }
+
+        if let Some(older) = self.older.iter_mut().find(|older| older.version == from) {
+            older.version = to;
+        }
+        false
+    }
+
+    /// Replaces the newest version of the key at `place`.
+    #[inline]
+    pub(super) fn overwrite(&mut self, place: Place, newest: Newest) {
+        let slot = self.slots[place.slot];
+        let start = place.start + slot.rest_len();
+        let old = start..start + slot.layout.len();
+        let fits = slot.layout.holds(newest);
+        if fits && self.is_live(place.slot) == newest.version.is_put() {
+            return slot.layout.write(newest, &mut self.entries[old]);
+        }
+
+        self.set_live(place.slot, false);
+        let layout = if fits {
+            slot.layout
+        } else {
+            Layout::of(newest)
+        };
+        layout.write(newest, self.splice(old, layout.len()));
+        self.slots[place.slot].len = (slot.rest_len() + layout.len()) as u8;
+        self.slots[place.slot].layout = layout;
+        self.set_live(place.slot, newest.version.is_put());
+    }
+
+    /// Removes the deleted `key`, which is at `place`, with all its versions.
+    pub(super) fn remove(&mut self, place: Place, key: &[u8]) {
+        debug_assert!(!self.is_live(place.slot));
+        let at = place.slot;
+        if self.long_key(at).is_some() {
+            self.long_keys.remove(self.long_index(at));
+            self.long_bytes -= long_key_bytes(key.len()) as u32;
+        }
+        let removed = self.slots.remove(at);
+        for slots in [&mut self.live, &mut self.long] {
+            *slots = *slots & below(at) | *slots >> 1 & !below(at);
+        }
+        self.older.retain(|older| usize::from(older.slot) != at);
+        for older in &mut self.older {
+            older.slot -= u8::from(usize::from(older.slot) > at);
+        }
+
+        // The next key takes over the bytes that it has shared with this key alone.
+        let entry = place.start..place.start + usize::from(removed.len);
+        match self.slots.get(at).copied() {
+            Some(next) if next.shared() > removed.shared() && self.long_key(at).is_none() => {
+                let len = next.shared() - removed.shared();
+                let taken = self.splice(entry, len);
+                taken[..len - 1].copy_from_slice(&key[removed.shared() + 1..next.shared()]);
+                taken[len - 1] = next.first();
+                self.slots[at].len += len as u8;
+            }
+            _ => _ = self.splice(entry, 0),
+        }
+        if let Some(next) = self.slots.get_mut(at) {
+            next.code = next.code.min(removed.code);
+        }
+
+        release_room(&mut self.slots);
+        release_room(&mut self.entries);
+        release_room(&mut self.long_keys);
+    }
+
+    /// Adds `key` at `gap`. `long_key` returns it in an allocation of its own.
+    fn add_entry(
+        &mut self,
+        gap: Gap,
+        key: &[u8],
+        long_key: impl FnOnce() -> Bytes,
+        newest: Newest,
+    ) {
+        let Place { slot: at, start } = gap.place;
+
+        // The next key drops the bytes that it shares with this key, but not with the previous one.
+        let mut dropped = 0;
+        if let Some(next) = self.slots.get(at).copied()
+            && gap.shared_after > next.shared()
+        {
+            let first = if let Some(long) = self.long_key(at) {
+                long[gap.shared_after]
+            } else {
+                dropped = gap.shared_after - next.shared();
+                self.entries[start + dropped - 1]
+            };
+            self.slots[at].code = code(gap.shared_after, first);
+            self.slots[at].len -= dropped as u8;
+        }
+
+        for slots in [&mut self.live, &mut self.long] {
+            *slots = *slots & below(at) | (*slots & !below(at)) << 1;
+        }
+        for older in &mut self.older {
+            older.slot += u8::from(usize::from(older.slot) >= at);
+        }
+
+        let rest = if is_inline(key.len()) {
+            &key[gap.shared_before + 1..]
+        } else {
+            reserve_block(&mut self.long_keys, 1);
+            self.long_keys.insert(self.long_index(at), long_key());
+            self.long |= 1 << at;
+            self.long_bytes += long_key_bytes(key.len()) as u32;
+            &[]
+        };
+        let layout = Layout::of(newest);
+        let entry = self.splice(start..start + dropped, rest.len() + layout.len());
+        entry[..rest.len()].copy_from_slice(rest);
+        layout.write(newest, &mut entry[rest.len()..]);
+
+        let first = key.get(gap.shared_before).copied().unwrap_or(0);
+        let slot = Slot {
+            code: code(gap.shared_before, first),
+            len: entry.len() as u8,
+            layout,
+        };
+        reserve_block(&mut self.slots, 1);
+        self.slots.insert(at, slot);
+        self.set_live(at, newest.version.is_put());
+    }
+
+    /// Replaces `range` of the entries by `len` bytes, and returns these for the caller to fill.
+    #[inline]
+    fn splice(&mut self, range: Range<usize>, len: usize) -> &mut [u8] {
+        let old_end = self.entries.len();
+        if len > range.len() {
+            reserve_block(&mut self.entries, len - range.len());
+            self.entries.resize(old_end + len - range.len(), 0);
+        }
+        if len != range.len() {
+            self.entries
+                .copy_within(range.end..old_end, range.start + len);
+            self.entries.truncate(old_end + len - range.len());
+        }
+        &mut self.entries[range.start..][..len]
+    }
+
+    fn drop_unneeded_versions(&mut self, positions: &Positions) {
+        self.older
+            .retain(|older| positions.any_in(older.version.seq, older.until));
+    }
+}
+
+/// Methods that account for memory.
+impl Leaf {
+    /// Returns the memory of the leaf.
+    #[inline]
+    pub(super) fn size(&self) -> Size {
+        const HEADER_BYTES: usize = block_bytes(2 * size_of::<usize>() + size_of::<Leaf>());
+        let arrays = block_of(&self.slots) + block_of(&self.entries) + block_of(&self.older);
+        let spare_handles = block_of(&self.long_keys) - size_of_val(&self.long_keys[..]);
+
+        let long_bytes = self.long_bytes as usize;
+        Size {
+            allocated: (HEADER_BYTES + arrays + spare_handles + long_bytes) as u64,
+            occupied: (self.len() * KEY_OVERHEAD_BYTES + self.entries.len() + long_bytes) as u64,
+            live: self.live_bytes.into(),
+        }
+    }
+
+    /// Calls `visit` with the first byte of each live key, and with its part of [`Size::live`].
+    pub(super) fn for_each_live(&self, mut visit: impl FnMut(u8, u64)) {
+        let mut column = 0;
+        let mut shared = 0;
+        for (at, slot) in self.slots.iter().enumerate() {
+            if slot.shared() == 0 {
+                column = slot.first();
+            }
+            shared = slot.shared().min(shared);
+            if self.is_live(at) {
+                visit(column, self.bytes_if_sharing(at, shared) as u64);
+                shared = MAX_INLINE_KEY;
+            }
+        }
+    }
+
+    /// Counts the key in `slot` as live or as deleted.
+    #[inline]
+    fn set_live(&mut self, slot: usize, is_live: bool) {
+        if self.is_live(slot) == is_live {
+            return;
+        }
+        self.live ^= 1 << slot;
+
+        let shared_between = |from: usize, to: usize| {
+            let slots = self.slots[from + 1..=to].iter();
+            slots.fold(MAX_INLINE_KEY, |least, slot| least.min(slot.shared()))
+        };
+        let previous = (self.live & below(slot)).checked_ilog2();
+        let shared_before = previous.map_or(0, |previous| shared_between(previous as usize, slot));
+        let mut bytes = self.bytes_if_sharing(slot, shared_before);
+
+        // The next live key may share more with this key than with the previous one.
+        let next = (self.live & !below(slot + 1)).trailing_zeros() as usize;
+        if next < self.len() && self.long_key(next).is_none() {
+            bytes -= shared_between(slot, next).saturating_sub(shared_before);
+        }
+
+        if is_live {
+            self.live_bytes += bytes as u32;
+        } else {
+            self.live_bytes -= bytes as u32;
+        }
+    }
+
+    /// Returns the memory that the key in `slot` would occupy after a key with which it has only
+    /// `shared` bytes in common.
+    #[inline]
+    fn bytes_if_sharing(&self, slot: usize, shared: usize) -> usize {
+        let key_bytes = match self.long_key(slot) {
+            Some(long) => long_key_bytes(long.len()),
+            None => self.slots[slot].shared() - shared,
+        };
+        KEY_OVERHEAD_BYTES + usize::from(self.slots[slot].len) + key_bytes
+    }
+}
+
+/// Methods that build new leaves.
+impl Leaf {
+    /// Returns the number of keys for the left half of this leaf. Keys that arrive in ascending or
+    /// descending order leave nearly full leaves behind.
+    pub(super) fn split_point(&self) -> usize {
+        if self.is_sequential {
+            usize::from(self.last_inserted).clamp(MAX_KEYS / 16, MAX_KEYS - MAX_KEYS / 16)
+        } else {
+            MAX_KEYS / 2
+        }
+    }
+
+    /// Returns true if the entries fill a block of the allocator, but for one more entry. Blocks
+    /// grow by at most a quarter, so this happens before a leaf of similar keys is full.
+    pub(super) fn is_packed(&self) -> bool {
+        let bytes = self.entries.len();
+        let is_block_full = || block_bytes(bytes) - bytes < 2 * bytes / self.len();
+        self.len() >= MAX_KEYS - 3 || (self.len() >= MAX_KEYS * 25 / 32 && is_block_full())
+    }
+
+    /// Appends `key`, which shares `shared` bytes with the last key. `long_key` returns it in an
+    /// allocation of its own.
+    pub(super) fn push(
+        &mut self,
+        key: &[u8],
+        shared: usize,
+        long_key: impl FnOnce() -> Bytes,
+        newest: Newest,
+    ) {
+        let place = Place {
+            slot: self.len(),
+            start: self.entries.len(),
+        };
+        let gap = Gap {
+            place,
+            shared_before: shared,
+            shared_after: 0,
+        };
+        self.add_entry(gap, key, long_key, newest);
+    }
+
+    /// Gives the last key the older versions of `slot` in `source` that a reader needs.
+    pub(super) fn push_older(&mut self, source: &Self, slot: usize, positions: &Positions) {
+        let last = (self.len() - 1) as u8;
+        for older in &source.older {
+            if usize::from(older.slot) == slot && positions.any_in(older.version.seq, older.until) {
+                self.older.push(Older {
+                    slot: last,
+                    ..*older
+                });
+            }
+        }
+    }
+
+    /// Returns a copy without spare room. It shares the long keys.
+    pub(super) fn fitted(&self) -> Self {
+        Self {
+            slots: fitted_copy(&self.slots),
+            entries: fitted_copy(&self.entries),
+            long_keys: fitted_copy(&self.long_keys),
+            older: fitted_copy(&self.older),
+            ..*self
+        }
+    }
+
+    /// Returns a copy that shares no memory, and has only the versions that a reader needs.
+    pub(super) fn reallocated(&self, positions: &Positions) -> Self {
+        let mut copy = self.fitted();
+        copy.drop_unneeded_versions(positions);
+        copy.older.shrink_to_fit();
+        for key in &mut copy.long_keys {
+            *key = Bytes::copy_from_slice(key);
+        }
+        copy
+    }
+
+    /// Returns an empty leaf with room for usual keys, to be filled and then [fitted](Self::fitted).
+    pub(super) fn with_room() -> Self {
+        Self {
+            slots: Vec::with_capacity(MAX_KEYS),
+            entries: Vec::with_capacity(MAX_KEYS * 64),
+            ..Self::default()
+        }
+    }
+}
+
+/// Returns the size of the allocator's block for `items`, in bytes.
+#[inline]
+fn block_of<T>(items: &Vec<T>) -> usize {
+    block_bytes(items.capacity() * size_of::<T>())
+}
+
+/// Makes room for `more` items. Takes the smallest block that has it, instead of doubling the size.
+#[inline]
+fn reserve_block<T>(items: &mut Vec<T>, more: usize) {
+    let len = items.len();
+    if len + more > items.capacity() {
+        let capacity = block_bytes((len + more) * size_of::<T>()) / size_of::<T>();
+        items.reserve_exact(capacity - len);
+    }
+}
+
+/// Returns a copy of `items` in the smallest block.
+fn fitted_copy<T: Clone>(items: &[T]) -> Vec<T> {
+    let mut copy = Vec::new();
+    reserve_block(&mut copy, items.len());
+    copy.extend_from_slice(items);
+    copy
+}
+
+/// Moves `items` to a smaller block if they leave a third of theirs unused. Shrinking them in place
+/// would not do, because the allocator may keep the block.
+fn release_room<T: Clone>(items: &mut Vec<T>) {
+    if block_bytes(size_of_val(&items[..]) * 3 / 2) < block_of(items) {
+        *items = fitted_copy(items);
+    }
+}
+
+/// A position in a leaf, with the whole key there. Moving to a neighbour decodes only the bytes
+/// that differ.
+#[derive(Debug)]
+pub(super) struct KeyCursor {
+    pub(super) place: Place,
+    /// The key, or the beginning of a long one.
+    buffer: [u8; MAX_INLINE_KEY],
+}
+
+impl KeyCursor {
+    /// Returns a cursor at the first key of `leaf`, which must not be empty.
+    #[inline]
+    pub(super) fn new(leaf: &Leaf) -> Self {
+        let mut cursor = Self {
+            place: Place::default(),
+            buffer: [0; MAX_INLINE_KEY],
+        };
+        cursor.decode(leaf, cursor.place, MAX_INLINE_KEY);
+        cursor
+    }
+
+    /// Moves to `slot` in the same `leaf`.
+    #[inline]
+    pub(super) fn move_to(&mut self, leaf: &Leaf, slot: usize) {
+        let passed = &leaf.slots[slot.min(self.place.slot)..=slot.max(self.place.slot)];
+        let mut distance = 0;
+        let mut unchanged = MAX_INLINE_KEY;
+        for [before, after] in passed.array_windows() {
+            distance += usize::from(before.len);
+            unchanged = unchanged.min(after.shared());
+        }
+        let start = if slot > self.place.slot {
+            self.place.start + distance
+        } else {
+            self.place.start - distance
+        };
+        self.place = Place { slot, start };
+
+        // Each earlier key that shares less has the next part of the prefix.
+        let mut source = self.place;
+        let mut missing_end = MAX_INLINE_KEY;
+        while missing_end > unchanged {
+            if leaf.slots[source.slot].shared() < missing_end {
+                missing_end = self.decode(leaf, source, missing_end);
+            } else {
+                source.slot -= 1;
+                source.start -= usize::from(leaf.slots[source.slot].len);
+            }
+        }
+    }
+
+    /// Copies the bytes that the key at `source` does not share, up to the offset `end` in the key.
+    /// Returns the offset of the first one.
+    #[inline]
+    fn decode(&mut self, leaf: &Leaf, source: Place, end: usize) -> usize {
+        let slot = leaf.slots[source.slot];
+        let shared = slot.shared();
+        let rest = match leaf.long_key(source.slot) {
+            Some(long) => long.get(shared + 1..).unwrap_or_default(),
+            None => &leaf.entries[source.start..][..slot.rest_len()],
+        };
+
+        let len = rest.len().min(end - shared - 1);
+        self.buffer[shared] = slot.first();
+        self.buffer[shared + 1..][..len].copy_from_slice(&rest[..len]);
+        shared
+    }
+
+    /// Returns the key.
+    #[inline]
+    pub(super) fn key<'a>(&'a self, leaf: &'a Leaf) -> &'a [u8] {
+        let slot = leaf.slots[self.place.slot];
+        match leaf.long_key(self.place.slot) {
+            Some(long) => long,
+            None => &self.buffer[..slot.shared() + 1 + slot.rest_len()],
+        }
+    }
+
+    /// Returns the key. A long one is shared, not copied.
+    #[inline]
+    pub(super) fn to_bytes(&self, leaf: &Leaf) -> Bytes {
+        match leaf.long_key(self.place.slot) {
+            Some(long) => long.clone(),
+            None => Bytes::copy_from_slice(self.key(leaf)),
+        }
+    }
+}
