@@ -18,8 +18,8 @@ use crate::{Error, Result, SyncPolicy};
 
 /// Interval at which the maintenance thread looks for work.
 const TICK: Duration = Duration::from_millis(100);
-/// Factor by which compaction may exceed its configured rate while more than half of all bytes are
-/// garbage. Without a limit, copying one segment delayed writers by a third of a second.
+/// Factor by which compaction may exceed its configured rate while more than 60 percent of all
+/// bytes are garbage. Without a limit, copying one segment delayed writers by a third of a second.
 const CATCH_UP_FACTOR: u64 = 4;
 /// Amount of garbage, in segments, up to which compaction always has a speed limit.
 const BACKLOG_SEGMENTS: u64 = 8;
@@ -198,7 +198,7 @@ impl<'a> Pacer<'a> {
             && (garbage * 4 > size * 3 || garbage / 4 > available());
         if has_backlog || self.shared.is_compaction_behind(memory) {
             u64::MAX
-        } else if garbage * 2 > size {
+        } else if garbage * 5 > size * 3 {
             rate * CATCH_UP_FACTOR
         } else {
             rate

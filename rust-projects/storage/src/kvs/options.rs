@@ -30,7 +30,7 @@ pub struct Options {
     /// Compaction starts when this share of all bytes is garbage, in percent.
     pub garbage_percent: u64,
     /// Maximum speed of compaction, in bytes read and written per second. The limit is four times
-    /// as high while more than half of all bytes are garbage. There is no limit while
+    /// as high while more than 60 percent of all bytes are garbage. There is no limit while
     /// compaction is far behind the writers.
     pub compaction_bytes_per_second: u64,
     /// Maximum memory for recently read or written values, in bytes; 0 for none. The cache takes
@@ -58,7 +58,7 @@ impl Default for Options {
             memory: Arc::default(),
             reserve_bytes: u64::MAX,
             shared_reserve: None,
-            garbage_percent: 33,
+            garbage_percent: 50,
             compaction_bytes_per_second: 64 << 20,
             cache_bytes: 64 << 20,
             background: true,
