@@ -484,10 +484,10 @@ impl EngineInner {
     fn change_in_slices<T: Copy>(&self, keys: &KeyList<T>, change: impl Fn(&mut Writer, &[u8], T)) {
         let mut keys = keys.iter().peekable();
         while keys.peek().is_some() {
-            // Most of the work is waiting for memory, which needs no lock.
+            // Much of the work is waiting for memory, which needs no lock.
             let slice = Vec::from_iter(keys.by_ref().take(SLICE));
             for group in slice.chunks(GROUP) {
-                self.index.get_group(group.iter().map(|&(key, _)| key));
+                self.index.warm(group.iter().map(|&(key, _)| key));
             }
 
             let mut writer = self.writer.lock();

@@ -141,12 +141,10 @@ impl Bounds {
         }
 
         let prefix_len = self.prefix_len as usize;
-        if prefix_len > 0 {
-            match key[..key.len().min(prefix_len)].cmp(&self.prefix[..prefix_len]) {
-                Ordering::Less => return 0,
-                Ordering::Greater => return len,
-                Ordering::Equal => {}
-            }
+        let common = common_prefix(key, &self.prefix[..prefix_len]);
+        if common < prefix_len {
+            let is_above = key.get(common) > self.prefix.get(common);
+            return if is_above { len } else { 0 };
         }
 
         let head = wide_head_at(key, prefix_len);

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use bytes::Bytes;
 
 use super::census::{Census, Size};
 use super::head::common_prefix;
@@ -45,7 +44,7 @@ impl Packer {
             for slot in 0..leaf.len() {
                 cursor.move_to(leaf, slot);
                 let newest = leaf.newest(cursor.place);
-                packer.push(cursor.key(leaf), || cursor.to_bytes(leaf), newest);
+                packer.push(cursor.key(leaf), || cursor.long_key(leaf), newest);
                 packer.leaf.push_older(leaf, slot, positions);
             }
         }
@@ -64,7 +63,7 @@ impl Packer {
         }
     }
 
-    fn push(&mut self, key: &[u8], long_key: impl FnOnce() -> Bytes, newest: Newest) {
+    fn push(&mut self, key: &[u8], long_key: impl FnOnce() -> Arc<[u8]>, newest: Newest) {
         let is_complete = match self.cut {
             Cut::Packed => self.leaf.is_packed(),
             Cut::After(keys) => self.finished.is_empty() && self.leaf.len() == keys,
@@ -83,7 +82,7 @@ impl Packer {
     fn end_leaf(&mut self) {
         let leaf = std::mem::replace(&mut self.leaf, Leaf::with_room());
         self.finished.push(Child {
-            leaf: Arc::new(leaf.fitted()),
+            leaf: Arc::new(leaf.clone()),
             summary: std::mem::take(&mut self.summary),
         });
         self.last_key.clear();
@@ -115,8 +114,7 @@ impl Builder {
     /// superseded put records of the key that are still on disk.
     pub(in crate::kvs) fn push(&mut self, key: &[u8], version: Version, stale: u32) {
         let newest = Newest { version, stale };
-        self.packer
-            .push(key, || Bytes::copy_from_slice(key), newest);
+        self.packer.push(key, || key.into(), newest);
         if self.packer.finished.len() == Self::LEAVES_PER_MID {
             self.end_mid();
         }

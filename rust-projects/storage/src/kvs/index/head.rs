@@ -34,14 +34,17 @@ pub(super) fn wide_head_at(key: &[u8], start: usize) -> u128 {
 }
 
 /// Returns the length of the common prefix of two keys.
-#[inline]
+#[inline(always)]
 pub(super) fn common_prefix(one: &[u8], other: &[u8]) -> usize {
-    let len = one.len().min(other.len());
-    for start in (0..len).step_by(8) {
-        let difference = head_at(one, start) ^ head_at(other, start);
+    let mut len = 0;
+    while let (Some(&one), Some(&other)) = (one[len..].first_chunk(), other[len..].first_chunk()) {
+        let difference = u64::from_le_bytes(one) ^ u64::from_le_bytes(other);
         if difference != 0 {
-            return len.min(start + difference.leading_zeros() as usize / 8);
+            return len + difference.trailing_zeros() as usize / 8;
         }
+        len += 8;
     }
-    len
+
+    let rest = one[len..].iter().zip(&other[len..]);
+    len + rest.take_while(|(one, other)| one == other).count()
 }

@@ -17,17 +17,31 @@ pub(super) const USUAL_LEN: usize = 14;
 /// Each field is accessed as eight bytes, which may reach beyond the version.
 const WINDOW_LEN: usize = MAX_LEN + 8;
 
-/// For each [`Layout`], the offset of each field, followed by the total length.
-const OFFSETS: [[u8; FIELDS + 1]; 256] = {
-    let mut table = [[0; FIELDS + 1]; 256];
+/// The positions of the fields in one [`Layout`].
+#[derive(Clone, Copy)]
+struct Fields {
+    /// The offset of each field, followed by the total length.
+    offsets: [u8; FIELDS + 1],
+    /// The largest value of each field.
+    masks: [u64; FIELDS],
+}
+
+static LAYOUTS: [Fields; 256] = {
+    let mut table = [Fields {
+        offsets: [0; FIELDS + 1],
+        masks: [0; FIELDS],
+    }; 256];
+
     let mut layout = 0;
     while layout < table.len() {
+        let Fields { offsets, masks } = &mut table[layout];
         let mut digits = layout;
         let mut field = 0;
         while field < FIELDS {
-            let widths = WIDTHS[field];
-            table[layout][field + 1] = table[layout][field] + widths[digits % widths.len()];
-            digits /= widths.len();
+            let width = WIDTHS[field][digits % WIDTHS[field].len()];
+            offsets[field + 1] = offsets[field] + width;
+            masks[field] = mask(width);
+            digits /= WIDTHS[field].len();
             field += 1;
         }
         layout += 1;
@@ -46,7 +60,7 @@ pub(super) struct Newest {
 
 impl Newest {
     /// The marks of deletions are the largest lengths. Inverting them makes them the smallest.
-    #[inline]
+    #[inline(always)]
     fn fields(self) -> [u64; FIELDS] {
         let Self { version, stale } = self;
         let len = if version.is_put() {
@@ -70,30 +84,32 @@ pub(super) struct Layout(u8);
 
 impl Layout {
     /// Returns the shortest layout for `newest`.
-    #[inline]
+    #[inline(always)]
     pub(super) fn of(newest: Newest) -> Self {
-        let fields = WIDTHS.into_iter().zip(newest.fields()).rev();
-        Self(fields.fold(0, |digits, (widths, number)| {
-            let too_narrow = widths.iter().filter(|&&width| number > mask(width));
-            digits * widths.len() as u8 + too_narrow.count() as u8
-        }))
+        let numbers = newest.fields();
+        let with_digit = |field: usize, higher_digits: u8| {
+            let is_too_narrow = |&&width: &&u8| numbers[field] > mask(width);
+            let digit = WIDTHS[field].iter().filter(is_too_narrow).count();
+            higher_digits * WIDTHS[field].len() as u8 + digit as u8
+        };
+        Self((0..FIELDS).rfold(0, |digits, field| with_digit(field, digits)))
     }
 
     /// Returns true if each field of `newest` fits into this layout.
-    #[inline]
+    #[inline(always)]
     pub(super) fn holds(self, newest: Newest) -> bool {
         let numbers = newest.fields();
         (0..FIELDS).all(|field| numbers[field] <= self.field(field).1)
     }
 
     /// Returns the length of a version in bytes.
-    #[inline]
+    #[inline(always)]
     pub(super) fn len(self) -> usize {
-        OFFSETS[usize::from(self.0)][FIELDS].into()
+        LAYOUTS[usize::from(self.0)].offsets[FIELDS].into()
     }
 
     /// Writes `newest` to `target`, which must have [`Layout::len`] bytes.
-    #[inline]
+    #[inline(always)]
     pub(super) fn write(self, newest: Newest, target: &mut [u8]) {
         let mut window = [0; WINDOW_LEN];
         for (field, number) in newest.fields().into_iter().enumerate() {
@@ -104,7 +120,7 @@ impl Layout {
     }
 
     /// Reads the version at the start of `bytes`. It does not say whether it is a deletion.
-    #[inline]
+    #[inline(always)]
     pub(super) fn read(self, bytes: &[u8], is_put: bool) -> Newest {
         let mut padded;
         let window: &[u8; WINDOW_LEN] = if let Some(window) = bytes.first_chunk() {
@@ -134,18 +150,17 @@ impl Layout {
     }
 
     /// Returns the offset of a field, and its largest value.
-    #[inline]
+    #[inline(always)]
     fn field(self, field: usize) -> (usize, u64) {
-        let offsets = &OFFSETS[usize::from(self.0)];
-        let width = offsets[field + 1] - offsets[field];
-        (offsets[field].into(), mask(width))
+        let Fields { offsets, masks } = &LAYOUTS[usize::from(self.0)];
+        (usize::from(offsets[field]).min(MAX_LEN), masks[field])
     }
 }
 
 /// Returns the largest number that fits into `width` bytes.
 #[inline]
-fn mask(width: u8) -> u64 {
-    !u64::MAX.unbounded_shl(8 * u32::from(width))
+const fn mask(width: u8) -> u64 {
+    !u64::MAX.unbounded_shl(8 * width as u32)
 }
 
 #[cfg(test)]

@@ -17,6 +17,7 @@
 
 use std::cmp::Ordering;
 use std::ops::{Bound, Range};
+use std::sync::Arc;
 
 use bytes::Bytes;
 
@@ -57,10 +58,9 @@ fn is_inline(key_len: usize) -> bool {
     (1..=MAX_INLINE_KEY).contains(&key_len)
 }
 
-/// Returns the memory of a key with its own allocation, in bytes: the key, its handle, and the
-/// reference count that [`Bytes`] allocates when it is first cloned.
+/// Returns the memory of a key with its own allocation, in bytes. `Arc` adds two counters.
 fn long_key_bytes(key_len: usize) -> usize {
-    block_bytes(key_len) + 2 * size_of::<Bytes>()
+    block_bytes(2 * size_of::<usize>() + key_len) + size_of::<Arc<[u8]>>()
 }
 
 /// Returns the slots before `slot`.
@@ -133,15 +133,16 @@ struct Older {
 }
 
 /// A leaf of the index; see the [module](self).
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Default)]
+#[repr(C)] // The fields that a search reads share a cache line.
 pub(super) struct Leaf {
     slots: Vec<Slot>,
     entries: Vec<u8>,
-    /// The keys whose newest version is a value.
-    live: Slots,
     /// The keys that are in `long_keys` instead of their entries.
     long: Slots,
-    long_keys: Vec<Bytes>,
+    /// The keys whose newest version is a value.
+    live: Slots,
+    long_keys: Vec<Arc<[u8]>>,
     /// In the order in which they were superseded.
     older: Vec<Older>,
     /// Sum of the [`long_key_bytes`].
@@ -169,7 +170,7 @@ impl Leaf {
     }
 
     /// Returns the place of `key`, or else the place at which it belongs.
-    #[inline]
+    #[inline(always)]
     pub(super) fn search(&self, key: &[u8]) -> Result<Place, Gap> {
         let mut place = Place::default();
         // Length of the prefix that `key` shares with the key before `place`, which is smaller.
@@ -253,7 +254,7 @@ impl Leaf {
     }
 
     /// Returns the newest version of the key at `place`.
-    #[inline]
+    #[inline(always)]
     pub(super) fn newest(&self, place: Place) -> Newest {
         let slot = self.slots[place.slot];
         let bytes = &self.entries[place.start + slot.rest_len()..];
@@ -261,7 +262,7 @@ impl Leaf {
     }
 
     /// Returns the newest version at or before `seq` of the key at `place`.
-    #[inline]
+    #[inline(always)]
     pub(super) fn visible_at(&self, place: Place, seq: Seq) -> Option<Version> {
         let newest = self.newest(place).version;
         if newest.seq <= seq {
@@ -314,7 +315,7 @@ impl Leaf {
     }
 
     #[inline]
-    fn long_key(&self, slot: usize) -> Option<&Bytes> {
+    fn long_key(&self, slot: usize) -> Option<&Arc<[u8]>> {
         let is_long = self.long != 0 && self.long >> slot & 1 == 1;
         is_long.then(|| &self.long_keys[self.long_index(slot)])
     }
@@ -333,7 +334,7 @@ impl Leaf {
         self.last_inserted = slot as u8;
 
         let newest = Newest { version, stale: 0 };
-        self.add_entry(gap, key, || Bytes::copy_from_slice(key), newest);
+        self.add_entry(gap, key, || key.into(), newest);
     }
 
     /// Makes `version` the newest one of the key at `place`, and returns the previous one. Calls
@@ -351,7 +352,8 @@ impl Leaf {
             if self.older.len() == self.older.capacity() {
                 self.drop_unneeded_versions(&positions());
                 // Leave room for as many again, so that the list is not searched too often.
-                self.older.reserve_exact(self.older.len().max(2));
+                let room = self.older.len().max(2);
+                reserve_block(&mut self.older, room);
             }
             self.older.push(Older {
                 slot: place.slot as u8,
@@ -447,7 +449,7 @@ impl Leaf {
         &mut self,
         gap: Gap,
         key: &[u8],
-        long_key: impl FnOnce() -> Bytes,
+        long_key: impl FnOnce() -> Arc<[u8]>,
         newest: Newest,
     ) {
         let Place { slot: at, start } = gap.place;
@@ -524,7 +526,7 @@ impl Leaf {
 /// Methods that account for memory.
 impl Leaf {
     /// Returns the memory of the leaf.
-    #[inline]
+    #[inline(always)]
     pub(super) fn size(&self) -> Size {
         const HEADER_BYTES: usize = block_bytes(2 * size_of::<usize>() + size_of::<Leaf>());
         let arrays = block_of(&self.slots) + block_of(&self.entries) + block_of(&self.older);
@@ -621,7 +623,7 @@ impl Leaf {
         &mut self,
         key: &[u8],
         shared: usize,
-        long_key: impl FnOnce() -> Bytes,
+        long_key: impl FnOnce() -> Arc<[u8]>,
         newest: Newest,
     ) {
         let place = Place {
@@ -649,29 +651,18 @@ impl Leaf {
         }
     }
 
-    /// Returns a copy without spare room. It shares the long keys.
-    pub(super) fn fitted(&self) -> Self {
-        Self {
-            slots: fitted_copy(&self.slots),
-            entries: fitted_copy(&self.entries),
-            long_keys: fitted_copy(&self.long_keys),
-            older: fitted_copy(&self.older),
-            ..*self
-        }
-    }
-
     /// Returns a copy that shares no memory, and has only the versions that a reader needs.
     pub(super) fn reallocated(&self, positions: &Positions) -> Self {
-        let mut copy = self.fitted();
+        let mut copy = self.clone();
         copy.drop_unneeded_versions(positions);
-        copy.older.shrink_to_fit();
+        copy.older = fitted_copy(&copy.older);
         for key in &mut copy.long_keys {
-            *key = Bytes::copy_from_slice(key);
+            *key = key[..].into();
         }
         copy
     }
 
-    /// Returns an empty leaf with room for usual keys, to be filled and then [fitted](Self::fitted).
+    /// Returns an empty leaf with room for usual keys, to be filled and then cloned.
     pub(super) fn with_room() -> Self {
         Self {
             slots: Vec::with_capacity(MAX_KEYS),
@@ -681,10 +672,23 @@ impl Leaf {
     }
 }
 
-/// Returns the size of the allocator's block for `items`, in bytes.
+impl Clone for Leaf {
+    /// Returns a copy without spare room. It shares the long keys.
+    fn clone(&self) -> Self {
+        Self {
+            slots: fitted_copy(&self.slots),
+            entries: fitted_copy(&self.entries),
+            long_keys: fitted_copy(&self.long_keys),
+            older: fitted_copy(&self.older),
+            ..*self
+        }
+    }
+}
+
+/// Returns the size of the block of `items` in bytes. [`reserve_block`] leaves no part of it unused.
 #[inline]
 fn block_of<T>(items: &Vec<T>) -> usize {
-    block_bytes(items.capacity() * size_of::<T>())
+    items.capacity() * size_of::<T>()
 }
 
 /// Makes room for `more` items. Takes the smallest block that has it, instead of doubling the size.
@@ -737,6 +741,12 @@ impl KeyCursor {
     /// Moves to `slot` in the same `leaf`.
     #[inline]
     pub(super) fn move_to(&mut self, leaf: &Leaf, slot: usize) {
+        if slot == self.place.slot + 1 {
+            self.place = leaf.next(self.place);
+            self.decode(leaf, self.place, MAX_INLINE_KEY);
+            return;
+        }
+
         let passed = &leaf.slots[slot.min(self.place.slot)..=slot.max(self.place.slot)];
         let mut distance = 0;
         let mut unchanged = MAX_INLINE_KEY;
@@ -766,7 +776,7 @@ impl KeyCursor {
 
     /// Copies the bytes that the key at `source` does not share, up to the offset `end` in the key.
     /// Returns the offset of the first one.
-    #[inline]
+    #[inline(always)]
     fn decode(&mut self, leaf: &Leaf, source: Place, end: usize) -> usize {
         let slot = leaf.slots[source.slot];
         let shared = slot.shared();
@@ -791,11 +801,16 @@ impl KeyCursor {
         }
     }
 
+    /// Returns the allocation of the key, which must be long.
+    pub(super) fn long_key(&self, leaf: &Leaf) -> Arc<[u8]> {
+        Arc::clone(&leaf.long_keys[leaf.long_index(self.place.slot)])
+    }
+
     /// Returns the key. A long one is shared, not copied.
     #[inline]
     pub(super) fn to_bytes(&self, leaf: &Leaf) -> Bytes {
         match leaf.long_key(self.place.slot) {
-            Some(long) => long.clone(),
+            Some(long) => Bytes::from_owner(Arc::clone(long)),
             None => Bytes::copy_from_slice(self.key(leaf)),
         }
     }

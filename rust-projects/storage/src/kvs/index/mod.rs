@@ -107,12 +107,30 @@ impl Index {
         self.with_leaf(key, |leaf| leaf.superseded_at(version))
     }
 
-    /// Returns the newest versions of the first [`GROUP`] of `keys`. Their waits for memory overlap
-    /// (Chen et al., *Improving Hash Join Performance through Prefetching*, ICDE 2004, section 4).
+    /// Returns the newest versions of the first [`GROUP`] of `keys`.
     pub(super) fn get_group<'k>(
         &self,
-        mut keys: impl Iterator<Item = &'k [u8]>,
+        keys: impl Iterator<Item = &'k [u8]>,
     ) -> [Option<Version>; GROUP] {
+        self.with_leaves(keys, |key, leaf| {
+            Some(leaf.newest(leaf.search(key).ok()?).version)
+        })
+    }
+
+    /// Loads the leaves of the first [`GROUP`] of `keys` into the processor's cache.
+    pub(super) fn warm<'k>(&self, keys: impl Iterator<Item = &'k [u8]>) {
+        self.with_leaves(keys, |_, _| Some(()));
+    }
+
+    /// Calls `read` with the first [`GROUP`] of `keys` and their leaves. Their waits for memory
+    /// overlap (Chen et al., *Improving Hash Join Performance through Prefetching*, ICDE 2004,
+    /// section 4).
+    #[inline]
+    fn with_leaves<'k, T>(
+        &self,
+        mut keys: impl Iterator<Item = &'k [u8]>,
+        read: impl Fn(&[u8], &Leaf) -> Option<T>,
+    ) -> [Option<T>; GROUP] {
         let top = self.top.load();
 
         // Take all locks first, because locking waits for the earlier loads. Several keys may have
@@ -127,10 +145,7 @@ impl Index {
         });
         leaves.iter().flatten().for_each(|(_, leaf)| leaf.warm());
 
-        leaves.map(|found| {
-            let (key, leaf) = found?;
-            Some(leaf.newest(leaf.search(key).ok()?).version)
-        })
+        leaves.map(|found| found.and_then(|(key, leaf)| read(key, leaf)))
     }
 
     #[inline]
