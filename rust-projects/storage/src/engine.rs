@@ -83,8 +83,13 @@ pub trait Reader {
             .collect()
     }
 
-    /// Returns the number of keys in `range`. The engine `kvs` counts them without copying them,
-    /// so a reader that wraps another reader should forward this call.
+    /// Returns true if [`Reader::count_keys`] and [`Reader::nth_key`] need no scan, as with the
+    /// engine `kvs`. A reader that wraps another reader should forward all three calls.
+    fn counts_fast(&self) -> bool {
+        false
+    }
+
+    /// Returns the number of keys in `range`.
     ///
     /// # Errors
     /// As [`Reader::get`].
@@ -92,8 +97,7 @@ pub trait Reader {
         count(self.scan_keys(range, Direction::Forward))
     }
 
-    /// Returns the key that follows the first `skipped` ones of [`Reader::scan_keys`]. The engine
-    /// `kvs` does not copy those, so a reader that wraps another reader should forward this call.
+    /// Returns the key that follows the first `skipped` ones of [`Reader::scan_keys`].
     ///
     /// # Errors
     /// As [`Reader::get`].
@@ -386,6 +390,10 @@ impl<T: Reader + ?Sized> Reader for Box<T> {
 
     fn count_keys(&self, range: &KeyRange) -> Result<u64> {
         (**self).count_keys(range)
+    }
+
+    fn counts_fast(&self) -> bool {
+        (**self).counts_fast()
     }
 
     fn approximate_size(&self, range: &KeyRange) -> Result<u64> {

@@ -509,6 +509,10 @@ impl Reader for LogEngine {
         self.visible.count_keys(range)
     }
 
+    fn counts_fast(&self) -> bool {
+        self.visible.counts_fast()
+    }
+
     fn approximate_size(&self, range: &KeyRange) -> Result<u64> {
         self.visible.approximate_size(range)
     }

@@ -230,6 +230,10 @@ impl Reader for View {
         Ok(scan.count_skipped())
     }
 
+    fn counts_fast(&self) -> bool {
+        true
+    }
+
     fn approximate_size(&self, range: &KeyRange) -> Result<u64> {
         let scan = self.shared.scan(range, Direction::Forward, self.at());
         let sizes = scan.map(|item| put_len(item.key.len(), item.version.value_len().unwrap_or(0)));

@@ -24,6 +24,7 @@
 //! A scan that passes many deleted keys in a row remembers this run, and later scans jump over it.
 //! Otherwise, taking the first key again and again would need quadratic time.
 
+mod counting;
 mod range_set;
 
 use std::cell::RefCell;
@@ -35,6 +36,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use crate::{Direction, Entries, KeyRange, Keys, Op, Reader, Result, Usage};
+use counting::{CountTree, Query};
 pub use range_set::RangeSet;
 
 /// Number of deleted keys in a row from which a jump is cheaper than passing them.
@@ -42,6 +44,8 @@ const MIN_RUN_KEYS: usize = 8;
 /// Maximum number of jumps in one scan. Each one opens a scan of the reader below in advance, and
 /// most scans end long before their range does.
 const MAX_JUMPS: usize = 8;
+/// Number of skipped keys from which counting them is cheaper than a scan.
+const MIN_COUNTED_KEYS: usize = 32;
 
 type Scan<'a, T> = Box<dyn Iterator<Item = Result<T>> + Send + 'a>;
 
@@ -136,6 +140,17 @@ impl PendingChanges {
                 && self.deleted_ranges.parts_of(range).next().is_some())
     }
 
+    /// Returns the changed keys and the bounds of the deleted ranges that are in `range`, unsorted.
+    /// The range must not be empty.
+    fn keys_in<'a>(&'a self, range: &'a KeyRange) -> impl Iterator<Item = &'a Bytes> {
+        let bounds = range.as_slices();
+        let written = self.values.range::<[u8], _>(bounds).map(|(key, _)| key);
+
+        written
+            .chain(self.deleted_keys.range::<[u8], _>(bounds))
+            .chain(self.deleted_ranges.bounds_in(range))
+    }
+
     /// Returns the new values in `range`, in the given direction.
     fn values_in(
         &self,
@@ -164,6 +179,7 @@ pub struct Overlay<'a> {
     /// The results of [`Reader::usage`] so far. They are updated with each change, so that a
     /// repeated DBSIZE stays fast.
     usage: RefCell<BTreeMap<u8, Usage>>,
+    counts: RefCell<CountTree>,
 }
 
 impl<'a> Overlay<'a> {
@@ -179,6 +195,7 @@ impl<'a> Overlay<'a> {
             hidden: Mutex::new(changes.deleted_ranges.clone()),
             changes,
             usage: RefCell::default(),
+            counts: RefCell::default(),
         }
     }
 
@@ -198,16 +215,19 @@ impl<'a> Overlay<'a> {
             match op {
                 Op::Put { key, value } => {
                     self.update_usage(key, Some(value.len()));
+                    self.counts.get_mut().invalidate_key(key);
                     self.changes.put(key, value);
                 }
                 Op::Delete { key } => {
                     self.update_usage(key, None);
+                    self.counts.get_mut().invalidate_key(key);
                     self.changes.delete(key);
                 }
                 Op::DeleteRange { range } if range.is_empty() => {}
                 Op::DeleteRange { range } => {
                     let usage = self.usage.get_mut();
                     usage.retain(|&column, _| !may_overlap(range, column));
+                    self.counts.get_mut().invalidate_range(range);
                     self.hidden.lock().insert(range);
                     self.changes.delete_range(range);
                 }
@@ -430,19 +450,39 @@ impl Reader for Overlay<'_> {
         direction: Direction,
         skipped: usize,
     ) -> Result<Option<Bytes>> {
-        if self.changes.touch(range) {
-            crate::engine::nth(self.scan_keys(range, direction), skipped)
-        } else {
-            self.below.nth_key(range, direction, skipped)
+        if !self.changes.touch(range) {
+            return self.below.nth_key(range, direction, skipped);
         }
+        if skipped < MIN_COUNTED_KEYS || !self.counts_fast() {
+            return crate::engine::nth(self.scan_keys(range, direction), skipped);
+        }
+
+        let skipped = skipped as u64;
+        let count = self.count_keys(range)?;
+        if skipped >= count {
+            return Ok(None);
+        }
+
+        let rank = match direction {
+            Direction::Forward => skipped,
+            Direction::Reverse => count - 1 - skipped,
+        };
+        let mut counts = self.counts.borrow_mut();
+        counts.key_at(self, &Query::of(range), rank)
     }
 
     fn count_keys(&self, range: &KeyRange) -> Result<u64> {
-        if self.changes.touch(range) {
-            crate::engine::count(self.scan_keys(range, Direction::Forward))
-        } else {
+        if !self.changes.touch(range) {
             self.below.count_keys(range)
+        } else if self.counts_fast() {
+            self.counts.borrow_mut().count(self, &Query::of(range))
+        } else {
+            crate::engine::count(self.scan_keys(range, Direction::Forward))
         }
+    }
+
+    fn counts_fast(&self) -> bool {
+        self.below.counts_fast()
     }
 
     fn approximate_size(&self, range: &KeyRange) -> Result<u64> {

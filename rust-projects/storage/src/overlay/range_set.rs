@@ -109,6 +109,16 @@ impl RangeSet {
             .map(move |(first, end)| key_range(first.max(&lowest), end.min(&highest)))
     }
 
+    /// Returns the keys in `range` at which one of the separate ranges begins, or before which one
+    /// ends.
+    pub(super) fn bounds_in<'a>(&'a self, range: &'a KeyRange) -> impl Iterator<Item = &'a Bytes> {
+        let bounds = self.overlapping(range).flat_map(|(first, end)| match end {
+            End::Before(end) => [Some(first), Some(end)],
+            End::Unbounded => [Some(first), None],
+        });
+        bounds.flatten().filter(|key| range.contains(key))
+    }
+
     /// Adds the keys of `range`.
     pub fn insert(&mut self, range: &KeyRange) {
         let mut first = first_key(range);

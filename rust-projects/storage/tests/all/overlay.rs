@@ -55,7 +55,7 @@ fn keys(reader: &dyn Reader, range: &KeyRange, direction: Direction) -> Vec<Byte
     keys.map(Result::unwrap).collect()
 }
 
-/// A reader that counts the keys that its scans return.
+/// A reader that counts the keys that its scans return. A lookup or a count adds one.
 struct Counting(MemoryEngine, AtomicUsize);
 
 impl Reader for Counting {
@@ -70,6 +70,30 @@ impl Reader for Counting {
     fn scan(&self, range: &KeyRange, direction: Direction) -> storage::Entries<'_> {
         let entries = self.0.scan(range, direction);
         Box::new(entries.inspect(|_| _ = self.1.fetch_add(1, Ordering::Relaxed)))
+    }
+
+    fn contains(&self, key: &[u8]) -> storage::Result<bool> {
+        self.1.fetch_add(1, Ordering::Relaxed);
+        self.0.contains(key)
+    }
+
+    fn counts_fast(&self) -> bool {
+        true
+    }
+
+    fn count_keys(&self, range: &KeyRange) -> storage::Result<u64> {
+        self.1.fetch_add(1, Ordering::Relaxed);
+        self.0.count_keys(range)
+    }
+
+    fn nth_key(
+        &self,
+        range: &KeyRange,
+        direction: Direction,
+        skipped: usize,
+    ) -> storage::Result<Option<Bytes>> {
+        self.1.fetch_add(1, Ordering::Relaxed);
+        self.0.nth_key(range, direction, skipped)
     }
 
     fn usage(&self, column: u8) -> storage::Result<storage::Usage> {
@@ -132,6 +156,38 @@ fn taking_keys_one_by_one_reads_each_key_only_a_few_times() {
     }
 }
 
+#[test]
+fn alternating_changes_and_counts_need_few_reads_each() {
+    const STEPS: u16 = 2000;
+    let key = |number: u16| Bytes::copy_from_slice(&number.to_be_bytes());
+
+    for stride in [1, 37] {
+        let below = Counting(MemoryEngine::new(), AtomicUsize::new(0));
+        for number in 0..STEPS {
+            below.0.put(&key(2 * number), b"").unwrap();
+        }
+
+        // Each step replaces an even key by the next odd one.
+        let mut overlay = Overlay::new(&below);
+        for step in 0..usize::from(STEPS) {
+            let rank = (step * stride % usize::from(STEPS)) as u16;
+            let new_key = key(2 * rank + 1);
+            let mut batch = storage::Batch::new();
+            batch.delete_range(KeyRange::half_open(key(2 * rank), new_key.clone()));
+            batch.put(new_key.clone(), "");
+            overlay.apply(batch.ops());
+
+            let before = KeyRange::half_open(key(0), new_key.clone());
+            assert_eq!(overlay.count_keys(&before).unwrap(), u64::from(rank));
+            let found = overlay.nth_key(&KeyRange::all(), Direction::Forward, rank.into());
+            assert_eq!(found.unwrap(), Some(new_key));
+        }
+
+        let reads_per_step = below.1.load(Ordering::Relaxed) / usize::from(STEPS);
+        assert!(reads_per_step < 100, "{reads_per_step}");
+    }
+}
+
 fn first_key(reader: &dyn Reader, direction: Direction) -> Option<Bytes> {
     let mut keys = reader.scan_keys(&KeyRange::all(), direction);
     keys.next().map(Result::unwrap)
@@ -156,6 +212,72 @@ fn change_of_numbered_keys() -> impl Strategy<Value = Vec<Op>> {
             }],
         }
     })
+}
+
+/// Generates a range of the keys 0 to 255. A bound may also lie directly after a key.
+fn range_of_numbered_keys() -> impl Strategy<Value = KeyRange> {
+    let bound = |first_bytes: std::ops::RangeInclusive<u8>| {
+        (first_bytes, 0..2_usize, 0..5).prop_map(|(number, zeros, kind)| {
+            let key = Bytes::from([vec![number], vec![0; zeros]].concat());
+            match kind {
+                0 | 1 => Bound::Included(key),
+                2 | 3 => Bound::Excluded(key),
+                _ => Bound::Unbounded,
+            }
+        })
+    };
+    (bound(0..=150), bound(100..=255)).prop_map(|(start, end)| KeyRange { start, end })
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(test_support::size(100, 2000)))]
+
+    /// The lower overlay is like the pending state of a leader, and the upper one like a script.
+    #[test]
+    fn counts_and_ranks_include_the_changes(
+        stored in vec(any::<u8>(), 0..400),
+        pending in vec(change_of_numbered_keys(), 0..20),
+        steps in vec(
+            (
+                prop_oneof![
+                    10 => change_of_numbered_keys(),
+                    20 => any::<u8>().prop_map(|number| {
+                        vec![Op::Put { key: vec![number].into(), value: "new".into() }]
+                    }),
+                    1 => op().prop_map(|op| vec![op]),
+                ],
+                range_of_numbered_keys(),
+                any::<prop::sample::Index>(),
+            ),
+            1..100,
+        ),
+    ) {
+        let below = Counting(MemoryEngine::new(), AtomicUsize::new(0));
+        let expected = MemoryEngine::new();
+        for number in stored {
+            below.0.put(&[number], b"old").unwrap();
+            expected.put(&[number], b"old").unwrap();
+        }
+
+        let mut lower = Overlay::new(&below);
+        lower.apply(&pending.concat());
+        apply(&expected, &pending.concat());
+
+        let mut overlay = Overlay::new(&lower);
+        for (ops, range, index) in steps {
+            overlay.apply(&ops);
+            apply(&expected, &ops);
+
+            for direction in [Direction::Forward, Direction::Reverse] {
+                let keys = keys(&expected, &range, direction);
+                prop_assert_eq!(overlay.count_keys(&range).unwrap(), keys.len() as u64);
+
+                let skipped = index.index(keys.len() + 2);
+                let found = overlay.nth_key(&range, direction, skipped).unwrap();
+                prop_assert_eq!(found.as_ref(), keys.get(skipped));
+            }
+        }
+    }
 }
 
 proptest! {
