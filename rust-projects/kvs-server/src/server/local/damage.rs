@@ -86,6 +86,10 @@ impl Reader for DamagedAsEmpty<'_> {
         self.0.count_keys(range)
     }
 
+    fn counts_fast(&self) -> bool {
+        self.0.counts_fast()
+    }
+
     fn usage(&self, column: u8) -> Result<Usage> {
         self.0.usage(column)
     }

@@ -217,6 +217,10 @@ impl Reader for PendingReader<'_> {
         self.reader().count_keys(range)
     }
 
+    fn counts_fast(&self) -> bool {
+        self.engine.latest().counts_fast()
+    }
+
     fn usage(&self, column: u8) -> Result<storage::Usage> {
         self.reader().usage(column)
     }

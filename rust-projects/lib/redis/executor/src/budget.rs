@@ -262,6 +262,12 @@ impl<'a> Metered<'a> {
 
         self.meter.count(value.map_or(0, Bytes::len))
     }
+
+    /// Counts a read that passes `keys` keys without returning them.
+    fn count_skipped(&self, keys: usize) -> storage::Result<()> {
+        let scanned = if self.counts_fast() { 0 } else { keys };
+        self.meter.count(scanned * RECORD_BYTES)
+    }
 }
 
 impl Reader for Metered<'_> {
@@ -337,14 +343,18 @@ impl Reader for Metered<'_> {
         direction: Direction,
         skipped: usize,
     ) -> storage::Result<Option<Bytes>> {
-        self.meter.count(skipped * RECORD_BYTES)?;
+        self.count_skipped(skipped)?;
         self.reader.nth_key(range, direction, skipped)
     }
 
     fn count_keys(&self, range: &KeyRange) -> storage::Result<u64> {
         let keys = self.reader.count_keys(range)?;
-        self.meter.count(keys as usize * RECORD_BYTES)?;
+        self.count_skipped(keys as usize)?;
         Ok(keys)
+    }
+
+    fn counts_fast(&self) -> bool {
+        self.reader.counts_fast()
     }
 
     fn usage(&self, column: u8) -> storage::Result<Usage> {

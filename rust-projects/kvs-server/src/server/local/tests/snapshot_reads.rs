@@ -1,5 +1,10 @@
 //! Long reads beside other clients. A disk that holds its reads stops them after their snapshot.
 
+use bytes::Bytes;
+use commands::Database;
+use commands::clock::StoreTime;
+use executor::Effects;
+use storage::{KeyRange, Reader};
 use test_support::wait_until;
 
 use super::*;
@@ -175,5 +180,36 @@ fn read_that_becomes_long_while_it_skips_members_is_repeated() {
             reply == Reply::Array(vec![Reply::bulk(member(rank))]),
             "{rank}"
         );
+    }
+}
+
+#[test]
+fn rank_in_a_large_set_is_a_short_read_without_a_tree() {
+    const LEN: usize = 10_000;
+    let (server, mut writer) = start();
+    let mut add = |numbers: std::ops::Range<usize>| {
+        let entries = String::from_iter(numbers.map(|number| format!(" {number} {number}")));
+        call(&mut writer, &format!("ZADD z{entries}"));
+        server.engine.count_keys(&KeyRange::all()).unwrap()
+    };
+
+    // Each member has two records. A tree of ranks would add more.
+    let before = add(0..200);
+    assert_eq!(add(200..LEN) - before, 2 * (LEN as u64 - 200));
+
+    let local = LocalState::default();
+    let view = View::new(&server.engine, StoreTime::at(1), &local);
+    for (line, expected) in [
+        ("ZRANK z 9000", Reply::Integer(9000)),
+        (
+            "ZRANGE z 5000 5000",
+            Reply::Array(vec![Reply::bulk("5000")]),
+        ),
+    ] {
+        let args = line.split(' ').map(Bytes::from).collect();
+        let request = Request::command(Database::default(), args).unwrap();
+        let budget = Budget::default().shortened(&request);
+        let reply = executor::execute(&request, &view, &budget, &mut Effects::default());
+        assert_eq!(reply.unwrap(), expected);
     }
 }

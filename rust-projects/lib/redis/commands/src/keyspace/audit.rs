@@ -72,7 +72,7 @@ pub enum Fault {
     /// Each of the two gets the entries that only the other one has.
     #[error("its index of scores does not match its members")]
     ScoreIndex,
-    /// The tree of ranks is built again.
+    /// The tree of ranks is rebuilt, or removed if the engine does not need it.
     #[error("its counts for ranks are wrong")]
     Ranks,
     /// The counts and the owners are made to agree with the pending entries.

@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use resp::Reply;
-use storage::{Batch, Engine, MemoryEngine};
+use storage::{Batch, Engine, Overlay, Reader};
 use test_support::costs::{Order, Scenarios, expand};
 
 use super::{COMMANDS, Command, execute};
-use crate::types::visits;
+use crate::types::visits::{self, Visited};
 use crate::{CommandKind, Context, LocalState, keyspace};
 
 /// The commands that use no keys, and DELEX, which Valkey lacks.
@@ -20,7 +20,7 @@ const WITHOUT_CASE: [&str; 8] = [
 const SMALL: usize = 900;
 const FACTOR: usize = 8;
 
-/// The work of one command.
+/// The work of one case.
 #[derive(Debug)]
 struct Work {
     visited_records: usize,
@@ -29,45 +29,52 @@ struct Work {
 
 /// The keys of `costs.txt`, each with `len` elements.
 struct Sample {
-    data: MemoryEngine,
+    engine: Visited,
     len: usize,
 }
 
 impl Sample {
-    fn new(scenarios: &Scenarios, len: usize) -> Self {
-        let data = MemoryEngine::new();
-        let sample = Self { data, len };
+    fn new(scenarios: &Scenarios, len: usize, counts_fast: bool) -> Self {
+        let engine = Visited::new(counts_fast);
         for key in &scenarios.keys {
             for command in expand(&key.creation, len, 0) {
-                sample.data.write(&sample.effects(command)).unwrap();
+                engine.data.write(&effects(&engine, command)).unwrap();
             }
         }
-        sample
+        Self { engine, len }
     }
 
+    /// Executes the commands of `line` as a transaction or a script does, and discards the changes.
     fn measure(&self, line: &str) -> Work {
+        let mut overlay = Overlay::new(&self.engine);
+        let mut written_bytes = 0;
+
         visits::take();
-        let batch = self.effects(expand(line, self.len, 0).remove(0));
+        for command in expand(line, self.len, 0) {
+            let batch = effects(&overlay, command);
+            written_bytes += batch.ops().iter().map(keyspace::op_bytes).sum::<usize>();
+            overlay.apply(batch.ops());
+        }
         Work {
             visited_records: visits::take(),
-            written_bytes: batch.ops().iter().map(keyspace::op_bytes).sum(),
+            written_bytes,
         }
     }
+}
 
-    /// Returns the changes of `command`, which must not fail.
-    fn effects(&self, command: Vec<String>) -> Batch {
-        let args = Vec::from_iter(command.into_iter().map(Bytes::from));
-        let local = LocalState::default();
-        let context = Context::unlimited(&self.data, &local);
-        let mut batch = Batch::new();
-        let reply = execute(&Command::parse(&args).unwrap(), &context, &mut batch).unwrap();
-        assert!(
-            !matches!(reply, Reply::Error(_)),
-            "{:?}: {reply:?}",
-            args[0]
-        );
-        batch
-    }
+/// Returns the changes of `command`, which must not fail.
+fn effects(reader: &dyn Reader, command: Vec<String>) -> Batch {
+    let args = Vec::from_iter(command.into_iter().map(Bytes::from));
+    let local = LocalState::default();
+    let context = Context::unlimited(reader, &local);
+    let mut batch = Batch::new();
+    let reply = execute(&Command::parse(&args).unwrap(), &context, &mut batch).unwrap();
+    assert!(
+        !matches!(reply, Reply::Error(_)),
+        "{:?}: {reply:?}",
+        args[0]
+    );
+    batch
 }
 
 /// Returns true if work that grows from `small` to `large` has this `order`. A factor of 2 allows
@@ -98,9 +105,18 @@ fn each_data_command_has_a_case() {
 
 #[test]
 fn work_has_the_documented_order() {
+    check_orders(false);
+}
+
+#[test]
+fn work_has_the_documented_order_with_fast_counts() {
+    check_orders(true);
+}
+
+fn check_orders(counts_fast: bool) {
     let scenarios = Scenarios::read();
-    let small_sample = Sample::new(&scenarios, SMALL);
-    let large_sample = Sample::new(&scenarios, FACTOR * SMALL);
+    let small_sample = Sample::new(&scenarios, SMALL, counts_fast);
+    let large_sample = Sample::new(&scenarios, FACTOR * SMALL, counts_fast);
 
     let mut failures = Vec::new();
     for case in scenarios

@@ -309,7 +309,6 @@ impl<'a> Collection<'a> {
         else {
             return try_nth(self.scan_keys(range, direction), skipped);
         };
-        (0..skipped).for_each(|_| visits::count());
         Ok(self
             .context
             .reader
@@ -324,7 +323,8 @@ impl<'a> Collection<'a> {
         Ok(last.transpose()?.is_some())
     }
 
-    /// Returns the number of records in `range`.
+    /// Returns the number of records in `range`. Like [`Collection::nth_key`], it scans a range
+    /// that this command has changed, so a command should count before it writes.
     pub(crate) fn count(&self, range: &KeyRange) -> Result<u64> {
         if self.has_changes_in(range) {
             let keys = self.scan_keys(range, Direction::Forward);
@@ -334,9 +334,7 @@ impl<'a> Collection<'a> {
         let Some(range) = self.engine_range(range) else {
             return Ok(0);
         };
-        let count = self.context.reader.count_keys(&range)?;
-        (0..count).for_each(|_| visits::count());
-        Ok(count)
+        Ok(self.context.reader.count_keys(&range)?)
     }
 
     /// Adds a record. The caller must know that there is none with this key.

@@ -1,7 +1,8 @@
 //! Finds the rank of a key in the score index of a sorted set, and the key at a rank.
 //!
-//! The keys are divided into *buckets* of up to 256. A B-tree above the buckets stores the number
-//! of keys below each child (an *order-statistic tree*: Cormen et al., *Introduction to
+//! An engine that [counts fast](storage::Reader::counts_fast) answers both questions itself. For
+//! the others, the keys are divided into *buckets* of up to 256. A B-tree above the buckets stores
+//! the number of keys below each child (an *order-statistic tree*: Cormen et al., *Introduction to
 //! Algorithms*, section 14.1). A set that fits into one bucket needs no tree.
 //!
 //! ```text
@@ -80,6 +81,14 @@ pub(super) struct Change<'a> {
 
 /// Counts `change`. The length of `set` must already include it.
 pub(super) fn record(set: &mut Collection<'_>, change: Change<'_>) -> Result<()> {
+    if set.context.reader.counts_fast() {
+        // An earlier release would trust a tree that is no longer updated.
+        return match set.header.next_rank_node {
+            0 => Ok(()),
+            _ => remove_tree(set),
+        };
+    }
+
     match root(set)? {
         Some(_) if set.len <= CAPACITY / 2 => remove_tree(set),
         Some(root) => update(set, &root, INDEX, change).map(drop),
@@ -200,7 +209,7 @@ pub(crate) fn sizes_key_of(key: &[u8]) -> Option<Vec<u8>> {
     Some([&[TAG, SIZES], id].concat())
 }
 
-/// Builds the tree again if it is wrong. Returns true in this case.
+/// Rebuilds or removes the tree if it is wrong. Returns true in this case.
 pub(super) fn repair(set: &mut Collection<'_>) -> Result<bool> {
     let nodes = match root(set)? {
         None => Some(0),
@@ -216,7 +225,7 @@ pub(super) fn repair(set: &mut Collection<'_>) -> Result<bool> {
         return Ok(false);
     }
 
-    if set.len > CAPACITY {
+    if set.len > CAPACITY && !set.context.reader.counts_fast() {
         build_tree(set)?;
     } else {
         remove_tree(set)?;
@@ -234,7 +243,7 @@ struct Bucket {
 }
 
 /// Walks from the root to a bucket. `choose` gets each node with the number of keys before it, and
-/// returns the index of a child. Without a tree, all keys count as one bucket.
+/// returns the index of a child. If the tree is absent or not needed, all keys count as one bucket.
 fn descend(set: &Collection<'_>, choose: impl Fn(&Node<'_>, u64) -> usize) -> Result<Bucket> {
     let mut bucket = Bucket {
         bound: INDEX.into(),
@@ -242,6 +251,9 @@ fn descend(set: &Collection<'_>, choose: impl Fn(&Node<'_>, u64) -> usize) -> Re
         size: set.len,
         keys_before: 0,
     };
+    if set.context.reader.counts_fast() {
+        return Ok(bucket);
+    }
 
     let mut next = root(set)?;
     while let Some(stored) = next {
@@ -423,8 +435,8 @@ fn verify(set: &Collection<'_>, stored: &StoredNode, start: &[u8], end: &[u8]) -
 }
 
 /// Returns the root, if there is a tree. A set is right without one, and its next change builds the
-/// tree if it needs one. That also serves a set that has lost its root, or was written by an
-/// earlier version.
+/// tree if it needs one. That also serves a set that has lost its root, or was written with another
+/// engine or release.
 fn root(set: &Collection<'_>) -> Result<Option<StoredNode>> {
     match set.header.next_rank_node {
         0 => Ok(None),

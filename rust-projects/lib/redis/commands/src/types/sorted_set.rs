@@ -900,6 +900,7 @@ mod tests {
 
     use super::*;
     use crate::keyspace::Kind;
+    use crate::types::visits::Visited;
     use crate::{Context, LocalState};
 
     /// Returns one of many members. Most are long, and differ at one or two distant places.
@@ -960,20 +961,52 @@ mod tests {
         check_ranks(&set, &model);
     }
 
+    #[test]
+    fn first_change_with_fast_counts_removes_the_tree() {
+        let mut engine = Visited::new(false);
+        let local = LocalState::default();
+        let mut model = BTreeMap::new();
+
+        for (round, counts_fast) in (0..).zip([false, true, true, false]) {
+            engine.counts_fast = counts_fast;
+            let context = Context::unlimited(&engine, &local);
+            let collection = Collection::open(&context, b"z", Kind::SortedSet);
+            let mut set = SortedSet::new(collection.ok().unwrap());
+            check_ranks(&set, &model);
+
+            let added = Vec::from_iter((0..100).map(|number| member(100 * round + number)));
+            model.extend(added.iter().map(|member| (member.clone(), 1)));
+            set.insert_all(added.iter().map(|member| (&member[..], 1.0)))
+                .unwrap();
+
+            let has_tree = set.records().has_record_in(&KeyRange::prefix(b"r"));
+            assert_eq!(has_tree.unwrap(), !counts_fast);
+            assert_eq!(set.repair().unwrap(), None);
+
+            let mut batch = Batch::new();
+            assert!(set.into_collection().save(&mut batch, &[]).is_ok());
+            engine.data.write(&batch).unwrap();
+            assert_eq!(crate::integrity::check(&engine).unwrap(), []);
+        }
+    }
+
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(12))]
 
-        /// Buckets are small in this test, so the set gets four levels.
+        /// Buckets are small in this test, so the set gets four levels. In some rounds, the engine
+        /// counts fast instead.
         #[test]
         fn ranks_stay_right_while_the_set_grows_and_shrinks(
             steps in prop::collection::vec((0..700_u16, -2..2_i8, 0..10_usize), 3200),
             bulk_lens in prop::collection::vec(prop::sample::select(&[1, 2, 30, 200][..]), 16),
+            counts_fast in prop::collection::vec(prop::bool::weighted(0.25), 16),
         ) {
-            let engine = MemoryEngine::new();
+            let mut engine = Visited::new(false);
             let local = LocalState::default();
-            let context = Context::unlimited(&engine, &local);
             let mut model = BTreeMap::new();
             for (round, steps) in steps.chunks(200).enumerate() {
+                engine.counts_fast = counts_fast[round];
+                let context = Context::unlimited(&engine, &local);
                 let collection = Collection::open(&context, b"z", Kind::SortedSet);
                 let mut set = SortedSet::new(collection.ok().unwrap());
                 for steps in steps.chunks(bulk_lens[round]) {
@@ -1004,7 +1037,7 @@ mod tests {
                 check_ranks(&set, &model);
                 let mut batch = Batch::new();
                 assert!(set.into_collection().save(&mut batch, &[]).is_ok());
-                engine.write(&batch).unwrap();
+                engine.data.write(&batch).unwrap();
             }
         }
     }
