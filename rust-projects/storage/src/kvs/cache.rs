@@ -81,7 +81,7 @@ pub(super) fn warm<const N: usize>(segments: &SegmentSet, versions: [Option<Vers
 /// Returns the value of `version` if it is cached in one block together with its `key`, and matches
 /// its checksum.
 #[inline]
-fn value_at(segment: &Segment, key: &[u8], version: &Version) -> Option<Bytes> {
+pub(super) fn value_at(segment: &Segment, key: &[u8], version: &Version) -> Option<Bytes> {
     let bytes = stored_bytes(version);
     let start = bytes.start.checked_sub(key.len())?;
     let len = bytes.end - start;
@@ -184,10 +184,6 @@ impl Cache {
         }
         if len >= LONG_VALUE_BYTES {
             return self.read_long_value(segment, key, version, allowance);
-        }
-
-        if let Some(value) = value_at(segment, key, version) {
-            return Ok(value);
         }
 
         let bytes = stored_bytes(version);

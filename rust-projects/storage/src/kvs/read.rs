@@ -9,7 +9,7 @@ use super::cache::{self, Allowance};
 use super::format::put_len;
 use super::index::{GROUP, Scan, ScanItem, Version, Visibility};
 use super::read_ahead::FullScan;
-use super::segment::segment_path;
+use super::segment::{Segment, segment_path};
 use super::shared::EngineInner;
 use crate::{Direction, Entries, Error, KeyRange, Keys, Reader, Result, Seq, Usage};
 
@@ -24,6 +24,10 @@ impl EngineInner {
 
         let mut missed = None;
         while let Some(version) = self.version(key, &at) {
+            if let Some(value) = self.cached_value(key, &version) {
+                return Ok(Some(value));
+            }
+
             // If the index returns the same version twice, its segment is missing, because a
             // segment is removed only after the index no longer refers to it.
             if missed == Some(version) {
@@ -39,7 +43,19 @@ impl EngineInner {
         Ok(None)
     }
 
+    /// Returns the value of `version` if that takes only one block of the cache, as most do.
+    #[inline]
+    fn cached_value(&self, key: &[u8], version: &Version) -> Option<Bytes> {
+        // The file may not have an unacknowledged batch yet.
+        if version.seq > self.visible() {
+            return None;
+        }
+        let read = |segment: &Segment| cache::value_at(segment, key, version);
+        self.segments.with(version.segment, read)?
+    }
+
     /// Returns the version that gives `key` its value at the position that `at` returns.
+    #[inline(always)]
     pub(super) fn version(&self, key: &[u8], at: impl Fn() -> Seq) -> Option<Version> {
         let visibility = self.clearings.visibility(key, at());
         let version = self.index.get(key, at)?;
@@ -114,7 +130,8 @@ pub(super) enum Position {
     /// [`Pin`] exists.
     Pinned {
         pin: Pin,
-        /// The usage of each column at this position. Without it, [`Reader::usage`] may have to count.
+        /// The usage of each column at this position. Without it, [`Reader::usage`] may have to
+        /// count.
         columns: Option<Box<[Usage]>>,
     },
 }
@@ -285,6 +302,9 @@ impl Pin {
     /// Returns the value of an item that a scan at this position has yielded.
     #[inline]
     pub(super) fn value_of(&self, item: &ScanItem, allowance: &Allowance) -> Result<Bytes> {
+        if let Some(value) = self.shared.cached_value(&item.key, &item.version) {
+            return Ok(value);
+        }
         match self.shared.fetch(&item.key, &item.version, allowance)? {
             Some(value) => Ok(value),
             // The pin keeps this version, so its value exists, even if compaction has moved it.

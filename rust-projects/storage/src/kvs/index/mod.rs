@@ -94,7 +94,7 @@ pub(super) enum Repacked {
 impl Index {
     /// Returns the newest version of `key` at the position that `visible_at` returns. Calls
     /// `visible_at` under the lock, so that the leaf still has the version for this position.
-    #[inline]
+    #[inline(always)]
     pub(super) fn get(&self, key: &[u8], visible_at: impl FnOnce() -> Seq) -> Option<Version> {
         self.with_leaf(key, |leaf| {
             leaf.visible_at(leaf.search(key).ok()?, visible_at())
@@ -148,7 +148,7 @@ impl Index {
         leaves.map(|found| found.and_then(|(key, leaf)| read(key, leaf)))
     }
 
-    #[inline]
+    #[inline(always)]
     fn with_leaf<T>(&self, key: &[u8], read: impl FnOnce(&Leaf) -> T) -> T {
         let top = self.top.load();
         let mid = top.mid_for(key).read();
