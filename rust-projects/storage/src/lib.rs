@@ -58,7 +58,7 @@
 //! 4. `kvs/mod.rs`: the design of the log-structured engine, and a map of its files.
 //! 5. `kvs/write.rs`, `kvs/apply.rs` and `kvs/read.rs`: the write path and the read path.
 //! 6. `kvs/recovery.rs` and `kvs/compaction.rs`: crash recovery and compaction.
-//! 7. `kvs/index/mod.rs`: the in-memory index, with lock-free reads. It is the hardest part.
+//! 7. `kvs/index/mod.rs`: the in-memory index, a B+ tree with compressed leaves.
 
 mod batch;
 pub mod clock;

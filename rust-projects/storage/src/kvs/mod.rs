@@ -18,8 +18,8 @@
 //! # Limits
 //!
 //! Every key is in memory. It occupies about 17 bytes in addition to the part that it does not
-//! share with the previous key. A key of more than 231 bytes shares nothing, and occupies about 50 bytes
-//! more than its length. For key sets larger than memory use the engine `fjall`.
+//! share with the previous key. A key of more than 231 bytes shares nothing, and occupies about 80
+//! bytes more than its length. For key sets larger than memory use the engine `fjall`.
 //!
 //! # How it works
 //!

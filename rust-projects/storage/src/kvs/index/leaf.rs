@@ -685,7 +685,8 @@ impl Clone for Leaf {
     }
 }
 
-/// Returns the size of the block of `items` in bytes. [`reserve_block`] leaves no part of it unused.
+/// Returns the size of the block of `items` in bytes. [`reserve_block`] leaves no part of it
+/// unused.
 #[inline]
 fn block_of<T>(items: &Vec<T>) -> usize {
     items.capacity() * size_of::<T>()
