@@ -34,6 +34,8 @@ pub(crate) struct Scale {
     pub(crate) elements: usize,
     /// Number of keys of a large store.
     pub(crate) many_keys: usize,
+    /// Number of keys that are overwritten again and again.
+    pub(crate) overwritten_keys: usize,
     /// Number of jobs that a queue processes.
     pub(crate) jobs: usize,
     /// Number of jobs in a backlog.
@@ -49,6 +51,7 @@ impl Scale {
         pipelined_requests: 500_000,
         elements: 20_000,
         many_keys: 10_000_000,
+        overwritten_keys: 150_000,
         jobs: 3000,
         waiting_jobs: 1_000_000,
     };
@@ -61,6 +64,7 @@ impl Scale {
         pipelined_requests: 20_000,
         elements: 1000,
         many_keys: 100_000,
+        overwritten_keys: 5000,
         jobs: 100,
         waiting_jobs: 2000,
     };

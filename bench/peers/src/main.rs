@@ -51,7 +51,7 @@ use settings::Bench;
 
 const EXAMPLES: &str = "\
 Examples:
-  cargo run --release -p bench --features tikv -- --page   # all about the store
+  cargo run --release -p bench --features tikv -- --page --archive DIR   # all about the store
   cargo run --release -p bench -- rates commands --runs 5
   cargo run --release -p bench --features tikv -- raft txn --json FILE
   cargo run -p bench -- engine --quick        # a try with tiny sizes
@@ -66,8 +66,12 @@ struct Arguments {
     targets: Vec<Target>,
     /// Run all comparisons of the store, and write the tables and plots of docs/benchmarks.md;
     /// with --quick, write a copy to the data directory instead
-    #[arg(long, conflicts_with_all = ["targets", "runs", "trials"])]
+    #[arg(long, requires = "archive", conflicts_with_all = ["targets", "runs", "trials"])]
     page: bool,
+    /// Directory with the kvs-server and kvs-node of a release archive, which `rates`, `commands`,
+    /// `steady-state` and `queue` then measure too
+    #[arg(long, value_name = "DIR")]
+    archive: Option<PathBuf>,
     /// Use tiny sizes to check that everything works; the results mean nothing
     #[arg(long)]
     quick: bool,
@@ -106,9 +110,11 @@ enum Target {
     Rates,
     /// CPU time of commands and scripts, compared with Valkey and Kvrocks
     Commands,
+    /// CPU time and disk space of overwrites, including compaction, compared with Valkey
+    SteadyState,
     /// Values of four times the cache, compared with Kvrocks
     LargeData,
-    /// BullMQ on one server and on three nodes, compared with Valkey
+    /// BullMQ on one server and on three nodes, compared with Valkey and its replicas
     Queue,
     /// Memory of a million waiting BullMQ jobs, compared with Valkey
     Backlog,
@@ -192,6 +198,15 @@ fn prepare(arguments: &Arguments, targets: &[Target]) -> Result<Bench> {
         return Err(format!("{dir} is in memory (tmpfs), where a sync costs nothing: pass --dir with a directory on a disk").into());
     }
 
+    if let Some(archive) = &arguments.archive {
+        for program in ["kvs-server", "kvs-node"].map(|name| archive.join(name)) {
+            if !test_support::is_installed(&program) {
+                let program = program.display();
+                return Err(format!("cannot run {program}: pass --archive with the directory `bin` of a release archive").into());
+            }
+        }
+    }
+
     let (runs, trials) = if quick { (1, 2) } else { (3, 9) };
     Ok(Bench {
         scale: if quick { Scale::QUICK } else { Scale::FULL },
@@ -200,6 +215,7 @@ fn prepare(arguments: &Arguments, targets: &[Target]) -> Result<Bench> {
         trials: arguments.trials.map_or(trials, |trials| trials as usize),
         #[cfg(feature = "zk")]
         program: arguments.program.clone(),
+        archive: arguments.archive.clone(),
         dir,
     })
 }
@@ -239,6 +255,7 @@ fn measure(target: Target, bench: &Bench, arguments: &Arguments) -> Result<Secti
         Target::Engine => engine::section(bench, section),
         Target::Rates => server::rates::set_and_get(bench, section),
         Target::Commands => server::commands::section(bench, section),
+        Target::SteadyState => server::steady_state::section(bench, section),
         Target::LargeData => server::rates::large_data(bench, section),
         Target::Queue => queue::section(bench, section),
         Target::Backlog => queue::backlog(bench, section),

@@ -1,50 +1,60 @@
 //! `queue` and `backlog`: BullMQ, with a sync before each reply. `queue.cjs` is the client.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use resp::Reply;
 use tokio::runtime::Runtime;
 
 use crate::error::{Result, cannot};
 use crate::job::{Figures, disk_bytes, figures};
 use crate::raft::{Cluster, Side};
-use crate::report::Section;
+use crate::report::{Section, from_archive};
 use crate::server::connection::Connection;
-use crate::server::{CACHE_MIB, Program, Server, SyncPolicy, compare, processor_seconds};
+use crate::server::{
+    CACHE_MIB, Program, Server, SyncPolicy, compare, compare_builds, processor_seconds, wait_until,
+};
 use crate::settings::Bench;
 
 /// The names of the clusters in the tables.
 pub(crate) const NODES: &str = "three kvs-node";
 pub(crate) const SHARED_STORE: &str = "kvs-server --store";
+pub(crate) const REPLICATED_VALKEY: &str = "Valkey with two replicas";
 
 /// Size of a job's data in [`section`], and in [`backlog`].
 const JOB_BYTES: usize = 200;
 const BACKLOG_JOB_BYTES: usize = 4096;
 const BACKLOG_CACHE_MIB: usize = 64;
 
-/// Measures how fast jobs are added and processed: on single servers, on three nodes, and on a
-/// `kvs-server` that keeps its data in three nodes.
+/// Measures how fast jobs are added and processed: on single servers, on three nodes, on a
+/// `kvs-server` that keeps its data in three nodes, and on Valkey with two replicas.
 pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
     let jobs = bench.scale.jobs;
-    compare(section, &[Program::Valkey], |program| {
+    compare_builds(bench, section, &[Program::Valkey], |program| {
         let server = Server::start(bench, program, SyncPolicy::Always, CACHE_MIB)?;
         process_jobs(server.port, jobs, || server.processor_seconds())
     })?;
 
     let kvs_node = test_support::build("kvs-node")?;
-    let runtime = Runtime::new().map_err(cannot("start tokio"))?;
     for run in 0..section.runs {
-        eprintln!("bench: run {}: {NODES}", run + 1);
-        let dir = bench.temporary()?;
-        let cluster = runtime.block_on(Cluster::start(Side::Kvs, &kvs_node, dir.path()))?;
+        eprintln!("bench: run {}: clusters", run + 1);
+        with_cluster(bench, &kvs_node, |cluster, leader_port| {
+            let figures = process_jobs(leader_port, jobs, || cluster.processor_seconds())?;
+            section.add(run, NODES, figures);
+            section.add(run, SHARED_STORE, process_in_shared_store(cluster, jobs)?);
+            Ok(())
+        })?;
 
-        let leader = cluster.port(runtime.block_on(cluster.leader())?);
-        let figures = process_jobs(leader, jobs, || cluster.processor_seconds())?;
-        section.add(run, NODES, figures);
-
-        eprintln!("bench: run {}: {SHARED_STORE}", run + 1);
-        section.add(run, SHARED_STORE, process_in_shared_store(&cluster, jobs)?);
-        cluster.stop()?;
+        if let Some(archive) = &bench.archive {
+            let figures =
+                with_cluster(bench, &archive.join("kvs-node"), |cluster, leader_port| {
+                    process_jobs(leader_port, jobs, || cluster.processor_seconds())
+                })?;
+            section.add(run, &from_archive(NODES), figures);
+        }
+        if test_support::is_installed(Program::Valkey.path()) {
+            section.add(run, REPLICATED_VALKEY, process_with_replicas(bench, jobs)?);
+        }
     }
     Ok(())
 }
@@ -65,6 +75,48 @@ pub(crate) fn backlog(bench: &Bench, section: &mut Section) -> Result<()> {
             ("disk_bytes", disk_bytes(server.dir.path())? as f64),
         ]))
     })
+}
+
+/// Starts three nodes, and passes them to `measure` with the port of their leader.
+fn with_cluster<T>(
+    bench: &Bench,
+    kvs_node: &Path,
+    measure: impl FnOnce(&Cluster, u16) -> Result<T>,
+) -> Result<T> {
+    let runtime = Runtime::new().map_err(cannot("start tokio"))?;
+    let dir = bench.temporary()?;
+    let cluster = runtime.block_on(Cluster::start(Side::Kvs, kvs_node, dir.path()))?;
+    let leader = runtime.block_on(cluster.leader())?;
+
+    let measured = measure(&cluster, cluster.port(leader))?;
+    cluster.stop()?;
+    Ok(measured)
+}
+
+fn process_with_replicas(bench: &Bench, jobs: usize) -> Result<Figures> {
+    let start = || Server::start(bench, &Program::Valkey, SyncPolicy::Always, CACHE_MIB);
+    let primary = start()?;
+    let replicas = [start()?, start()?];
+    for replica in &replicas {
+        replica
+            .connect()?
+            .call(&format!("REPLICAOF 127.0.0.1 {}", primary.port))?;
+    }
+
+    // Replication is asynchronous, so the CPU time is complete only when the replicas are current.
+    let of_all = || {
+        let mut client = primary.connect()?;
+        client.call("INCR marker")?;
+        let are_current = || Ok(client.call("WAIT 2 1000")? == Reply::Integer(2));
+        wait_until("Valkey's replicas", are_current)?;
+
+        replicas
+            .iter()
+            .chain([&primary])
+            .map(Server::processor_seconds)
+            .sum()
+    };
+    process_jobs(primary.port, jobs, of_all)
 }
 
 fn process_in_shared_store(cluster: &Cluster, jobs: usize) -> Result<Figures> {

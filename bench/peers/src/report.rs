@@ -42,6 +42,11 @@ pub(crate) struct Sample {
     figures: Figures,
 }
 
+/// Returns the name under which a section has the release archive's build of `subject`.
+pub(crate) fn from_archive(subject: &str) -> String {
+    format!("{subject} (archive)")
+}
+
 /// Returns the median, or `None` if there are no values.
 pub(crate) fn median(mut values: Vec<f64>) -> Option<f64> {
     if values.is_empty() {

@@ -20,6 +20,8 @@ pub(crate) struct Bench {
     pub(crate) trials: usize,
     #[cfg(feature = "zk")]
     pub(crate) program: Option<PathBuf>,
+    /// The directory with the programs of a release archive.
+    pub(crate) archive: Option<PathBuf>,
     pub(crate) dir: PathBuf,
 }
 

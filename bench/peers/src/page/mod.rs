@@ -20,7 +20,7 @@ use self::plot::Bar;
 use self::tables::{HEADLINES, Row, TABLES, Table};
 use crate::error::{Result, cannot};
 use crate::machine::Machine;
-use crate::report::{Results, Section};
+use crate::report::{Results, Section, from_archive};
 
 const PAGE: &str = "benchmarks.md";
 const END_MARK: &str = "<!-- end -->";
@@ -133,6 +133,21 @@ fn lead(section: &Section, ours: &str, peer: &str, figure: &str) -> Result<f64> 
     })
 }
 
+/// Returns the `text` of `subject`, followed by that of its build in the release archive if that
+/// was measured too.
+fn for_each_build(
+    section: &Section,
+    subject: &str,
+    figure: &str,
+    text: impl Fn(&str) -> Result<String>,
+) -> Result<String> {
+    let archive = from_archive(subject);
+    match section.median(&archive, figure) {
+        Some(_) => Ok(format!("{} → {}", text(subject)?, text(&archive)?)),
+        None => text(subject),
+    }
+}
+
 impl Table {
     fn markdown(&self, section: &Section) -> Result<String> {
         let subjects = [self.ours, self.peers].concat();
@@ -149,18 +164,23 @@ impl Table {
         Ok(text)
     }
 
-    /// Returns the median of a subject. That of a peer is followed by our lead.
+    /// Returns the median of each build of a subject. That of a peer is followed by the lead of
+    /// each of our builds.
     fn cell(&self, section: &Section, row: &Row, subject: &str) -> Result<String> {
         let figure = row.figure;
-        let median = section.median(subject, figure);
-        let median = median.ok_or_else(|| format!("{figure} was not measured for {subject}"))?;
-        let value = Unit::of(figure).format(median);
-
+        let values = for_each_build(section, subject, figure, |build| {
+            let median = section.median(build, figure);
+            let median = median.ok_or_else(|| format!("{figure} was not measured for {build}"))?;
+            Ok(Unit::of(figure).format(median))
+        })?;
         if self.ours.contains(&subject) {
-            return Ok(value);
+            return Ok(values);
         }
-        let lead = lead(section, self.ours[0], subject, figure)?;
-        Ok(format!("{value} ({})", format::factor(lead)))
+
+        let leads = for_each_build(section, self.ours[0], figure, |build| {
+            lead(section, build, subject, figure).map(format::factor)
+        })?;
+        Ok(format!("{values} ({leads})"))
     }
 
     /// Returns our lead over the first peer in each row.
@@ -211,6 +231,18 @@ mod tests {
             table.contains("| wait | 2.0 ms | 1.0 ms (0.50×) |"),
             "{table}"
         );
+    }
+
+    #[test]
+    fn the_archive_shares_the_cells_of_the_plain_build() {
+        let mut section = Section::default();
+        for (subject, rate) in [("ours", 3e3), (&from_archive("ours"), 4e3), ("theirs", 1e3)] {
+            section.add(0, subject, figures([("get_per_s", rate), ("wait_s", 1.0)]));
+        }
+
+        let table = TABLE.markdown(&section).unwrap();
+        let expected = "| rate | 3.0 k/s → 4.0 k/s | 1.0 k/s (3.0× → 4.0×) |";
+        assert!(table.contains(expected), "{table}");
     }
 
     #[test]

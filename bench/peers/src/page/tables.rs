@@ -1,6 +1,6 @@
 //! The content of the page: which figures it shows, and under which names.
 
-use crate::queue::{NODES, SHARED_STORE};
+use crate::queue::{NODES, REPLICATED_VALKEY, SHARED_STORE};
 use crate::server::{KVROCKS, KVS, VALKEY};
 
 /// A table with a column for each subject.
@@ -51,13 +51,15 @@ const fn headline(
 }
 
 #[rustfmt::skip]
-pub(super) const HEADLINES: [Headline; 13] = [
+pub(super) const HEADLINES: [Headline; 15] = [
     headline("Durable SET throughput", "rates", "always_p1_set_per_s", [KVS, VALKEY]),
     headline("Pipelined GET throughput", "rates", "interval_p16_get_per_s", [KVS, VALKEY]),
     headline("CPU time per ZINCRBY", "commands", "zincrby_s", [KVS, VALKEY]),
     headline("CPU time per HSET", "commands", "hset_s", [KVS, KVROCKS]),
+    headline("CPU time of overwrites with compaction", "steady-state", "step_processor_s", [KVS, VALKEY]),
     headline("Disk read throughput", "large-data", "get_per_s", [KVS, KVROCKS]),
     headline("Durable BullMQ throughput", "queue", "jobs_per_s", [KVS, VALKEY]),
+    headline("Replicated BullMQ throughput", "queue", "jobs_per_s", [NODES, REPLICATED_VALKEY]),
     headline("Memory for a million waiting jobs", "backlog", "memory_bytes", [KVS, VALKEY]),
     headline("Memory for ten million keys", "many-keys", "memory_bytes", [KVS, VALKEY]),
     headline("Disk space for ten million keys", "many-keys", "disk_bytes", [KVS, VALKEY]),
@@ -78,7 +80,12 @@ const BESIDE_VALKEY: Table = Table {
     has_plot: false,
 };
 
-pub(super) const TABLES: [Table; 16] = [
+const JOB_ROWS: &[Row] = &[
+    row("job throughput", "jobs_per_s"),
+    row("CPU time per job", "job_processor_s"),
+];
+
+pub(super) const TABLES: [Table; 18] = [
     Table {
         name: "rates",
         section: "rates",
@@ -120,6 +127,17 @@ pub(super) const TABLES: [Table; 16] = [
         ..BESIDE_VALKEY
     },
     Table {
+        name: "steady-state",
+        section: "steady-state",
+        rows: &[
+            row("CPU time per step", "step_processor_s"),
+            row("disk space before overwriting", "filled_disk_bytes"),
+            row("peak disk space", "peak_disk_bytes"),
+            row("same, divided by the live data", "space_amplification"),
+        ],
+        ..BESIDE_VALKEY
+    },
+    Table {
         name: "large-data",
         section: "large-data",
         peers: &[KVROCKS],
@@ -134,11 +152,15 @@ pub(super) const TABLES: [Table; 16] = [
     Table {
         name: "queue",
         section: "queue",
-        ours: &[KVS, NODES, SHARED_STORE],
-        rows: &[
-            row("job throughput", "jobs_per_s"),
-            row("CPU time per job", "job_processor_s"),
-        ],
+        rows: JOB_ROWS,
+        ..BESIDE_VALKEY
+    },
+    Table {
+        name: "replicated-queue",
+        section: "queue",
+        ours: &[NODES, SHARED_STORE],
+        peers: &[REPLICATED_VALKEY],
+        rows: JOB_ROWS,
         ..BESIDE_VALKEY
     },
     Table {

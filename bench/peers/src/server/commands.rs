@@ -9,7 +9,7 @@ use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
 use super::connection::Connection;
-use super::{CACHE_MIB, Program, Server, SyncPolicy, compare};
+use super::{CACHE_MIB, Program, Server, SyncPolicy, compare_builds};
 use crate::error::Result;
 use crate::job::Figures;
 use crate::report::Section;
@@ -62,7 +62,8 @@ pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
     let size = bench.scale.elements;
     let duration = Duration::from_millis(if bench.quick { 50 } else { 600 });
 
-    compare(section, &[Program::Valkey, Program::Kvrocks], |program| {
+    let peers = [Program::Valkey, Program::Kvrocks];
+    compare_builds(bench, section, &peers, |program| {
         let server = Server::start(bench, program, SyncPolicy::Interval, CACHE_MIB)?;
         let mut client = server.connect()?;
         fill(&mut client, size)?;

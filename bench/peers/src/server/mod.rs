@@ -4,6 +4,7 @@ pub(crate) mod commands;
 pub(crate) mod connection;
 pub(crate) mod many_keys;
 pub(crate) mod rates;
+pub(crate) mod steady_state;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -17,7 +18,7 @@ use test_support::{Process, free_ports, is_installed, poll};
 use self::connection::Connection;
 use crate::error::Result;
 use crate::job::{Figures, quiet_disk};
-use crate::report::Section;
+use crate::report::{Section, from_archive};
 use crate::settings::{Bench, rotated};
 
 /// The names of the servers in the tables.
@@ -40,22 +41,25 @@ const IDLE_SHARE: f64 = 0.15;
 pub(crate) enum Program {
     /// `kvs-server`, with the path of its build.
     Kvs(PathBuf),
+    /// The `kvs-server` of a release archive.
+    Archive(PathBuf),
     Valkey,
     Kvrocks,
 }
 
 impl Program {
-    fn name(&self) -> &'static str {
+    fn name(&self) -> String {
         match self {
-            Self::Kvs(_) => KVS,
-            Self::Valkey => VALKEY,
-            Self::Kvrocks => KVROCKS,
+            Self::Kvs(_) => KVS.into(),
+            Self::Archive(_) => from_archive(KVS),
+            Self::Valkey => VALKEY.into(),
+            Self::Kvrocks => KVROCKS.into(),
         }
     }
 
-    fn path(&self) -> &Path {
+    pub(crate) fn path(&self) -> &Path {
         match self {
-            Self::Kvs(path) => path,
+            Self::Kvs(path) | Self::Archive(path) => path,
             Self::Valkey => Path::new("valkey-server"),
             Self::Kvrocks => Path::new("kvrocks"),
         }
@@ -95,10 +99,25 @@ pub(crate) fn compare(
     for run in 0..section.runs {
         for program in rotated(run, &programs) {
             eprintln!("bench: run {}: {}", run + 1, program.name());
-            section.add(run, program.name(), measure(&program)?);
+            section.add(run, &program.name(), measure(&program)?);
         }
     }
     Ok(())
+}
+
+/// Works like [`compare`], and also measures the release archive if the user has named one.
+pub(crate) fn compare_builds(
+    bench: &Bench,
+    section: &mut Section,
+    peers: &[Program],
+    measure: impl Fn(&Program) -> Result<Figures>,
+) -> Result<()> {
+    let archive = bench
+        .archive
+        .iter()
+        .map(|dir| Program::Archive(dir.join(KVS)));
+    let others = Vec::from_iter(archive.chain(peers.iter().cloned()));
+    compare(section, &others, measure)
 }
 
 /// A running server with a new directory.
@@ -116,6 +135,17 @@ impl Server {
         sync: SyncPolicy,
         cache_mib: usize,
     ) -> Result<Self> {
+        Self::start_with(bench, program, sync, cache_mib, &[])
+    }
+
+    /// Works like [`Self::start`], and passes further options to `kvs-server`.
+    fn start_with(
+        bench: &Bench,
+        program: &Program,
+        sync: SyncPolicy,
+        cache_mib: usize,
+        kvs_options: &[String],
+    ) -> Result<Self> {
         let dir = bench.temporary()?;
         let port = free_ports(1).start;
         let (kvs_sync, valkey_sync, kvrocks_sync) = match sync {
@@ -126,10 +156,13 @@ impl Server {
         // The last option of each server takes the directory.
         let mut command = Command::new(program.path());
         let options = match program {
-            Program::Kvs(_) => format!(
-                "--addr 127.0.0.1:{port} --sync {kvs_sync} --cache-mib {cache_mib} \
-                --log-level error --data-dir"
-            ),
+            Program::Kvs(_) | Program::Archive(_) => {
+                command.args(kvs_options);
+                format!(
+                    "--addr 127.0.0.1:{port} --sync {kvs_sync} --cache-mib {cache_mib} \
+                    --log-level error --data-dir"
+                )
+            }
             Program::Valkey => {
                 // By default, Valkey waits five seconds for more replicas before it sends its data.
                 command.args(["--save", "", "--repl-diskless-sync-delay", "0"]);
@@ -202,7 +235,10 @@ fn wait_until_idle(server: &Process) -> Result<()> {
 }
 
 /// Waits until `has_happened` returns true. `event` is for the error after [`STEP_TIMEOUT`].
-fn wait_until(event: &str, mut has_happened: impl FnMut() -> Result<bool>) -> Result<()> {
+pub(crate) fn wait_until(
+    event: &str,
+    mut has_happened: impl FnMut() -> Result<bool>,
+) -> Result<()> {
     let outcome = poll(STEP_TIMEOUT, || match has_happened() {
         Ok(false) => None,
         ended => Some(ended.map(drop)),

@@ -10,7 +10,7 @@ use rand::distr::{Alphanumeric, SampleString};
 use rustix::fs::{Advice, fadvise};
 use test_support::is_installed;
 
-use super::{CACHE_MIB, Program, Server, SyncPolicy, compare};
+use super::{CACHE_MIB, Program, Server, SyncPolicy, compare, compare_builds};
 use crate::data::VALUE_BYTES;
 use crate::error::{Result, cannot};
 use crate::job::{Figures, quiet_disk};
@@ -31,7 +31,7 @@ pub(crate) fn set_and_get(bench: &Bench, section: &mut Section) -> Result<()> {
     // These are the names that `redis-benchmark` uses, so each GET finds a value.
     let set = |key| format!("SET key:{key:012} {}", "v".repeat(VALUE_BYTES));
 
-    compare(section, &[Program::Valkey], |program| {
+    compare_builds(bench, section, &[Program::Valkey], |program| {
         let mut figures = Figures::new();
         for (sync, sync_name) in [
             (SyncPolicy::Interval, "interval"),
