@@ -15,8 +15,7 @@ ARG PROGRAMS=source
 FROM rust:1.95.0-bookworm AS source
 WORKDIR /source
 COPY . .
-RUN cargo build --locked --profile dist --all-features -p kvs-server -p kvstore-raft -p kvs-admin \
-    && cd target/dist && install -D -t /programs kvs-server kvs-client kvs-node kvs-admin
+RUN rustup component add llvm-tools && packaging/build-store /programs dist --all-features
 
 FROM scratch AS archive
 COPY bin/kvs-server bin/kvs-client bin/kvs-node bin/kvs-admin /programs/

@@ -53,5 +53,5 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      - run: rustup toolchain install
+      - run: rustup toolchain install && rustup component add llvm-tools
       - run: packaging/release dev

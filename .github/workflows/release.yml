@@ -18,12 +18,12 @@ jobs:
       matrix:
         os: [ubuntu-22.04, ubuntu-22.04-arm, macos-15]
     runs-on: ${{ matrix.os }}
-    timeout-minutes: 120
+    timeout-minutes: 180
     steps:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      - run: rustup toolchain install
+      - run: rustup toolchain install && rustup component add llvm-tools
       - run: packaging/release
       # This builds the image from the archive, and runs it and the units.
       - if: runner.os == 'Linux'

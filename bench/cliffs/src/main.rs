@@ -1,7 +1,10 @@
 //! Finds performance cliffs: runs the scenarios of `costs.txt` on `kvs-server` and on Valkey, and
 //! lists the ratios of their CPU times, worst first. `docs/benchmarks.md` describes the method.
+//!
+//! With `--train`, the same scenarios are a part of the release build's [training load](train).
 
 mod server;
+mod train;
 
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
@@ -14,7 +17,7 @@ use test_support::costs::{Case, Key, Order, Scenarios, expand};
 
 use server::{Pipeline, Server};
 
-type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
+type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
 /// Maximum number of repetitions in a pipeline.
 const DEPTH: usize = 500;
@@ -41,6 +44,13 @@ struct Options {
     /// Number of measurements of each row, of which the median counts
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..))]
     rounds: u32,
+    /// Directory with kvs-server and kvs-node, on which to run the training load for
+    /// profile-guided optimisation instead of measuring
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["filters", "server", "sizes", "rounds"])]
+    train: Option<PathBuf>,
+    /// Also train `--engine fjall` and `--store`, which need a build with all features
+    #[arg(long, requires = "train")]
+    all_features: bool,
 }
 
 /// A case at one size.
@@ -64,11 +74,14 @@ struct Row {
 }
 
 fn main() -> ExitCode {
-    match measure_all(&Options::parse()) {
-        Ok(rows) => {
-            print_table(rows);
-            ExitCode::SUCCESS
-        }
+    let options = Options::parse();
+    let outcome = match &options.train {
+        Some(programs) => train::run(programs, options.all_features),
+        None => measure_all(&options).map(print_table),
+    };
+
+    match outcome {
+        Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("error: {error}");
             ExitCode::FAILURE

@@ -26,6 +26,25 @@ impl Pipeline {
         resp::encode_request(args, &mut self.encoded);
         self.ends.push(self.encoded.len());
     }
+
+    /// Sends the requests, `depth` at a time, and returns the last reply. Fails at an error reply.
+    pub(crate) fn send(&self, client: &mut Client<TcpStream>, depth: usize) -> Result<Reply> {
+        let mut last = Reply::Null;
+        let mut start = 0;
+        for ends in self.ends.chunks(depth) {
+            let end = ends[ends.len() - 1];
+            client.stream().write_all(&self.encoded[start..end])?;
+            start = end;
+
+            for _ in ends {
+                last = client.receive()?;
+                if let Reply::Error(message) = last {
+                    return Err(message.into());
+                }
+            }
+        }
+        Ok(last)
+    }
 }
 
 /// A server that appends its writes to a log, and syncs it every second.
@@ -71,26 +90,9 @@ impl Server {
         })
     }
 
-    /// Sends `pipeline`, [`DEPTH`] requests at a time, and returns the last reply. Fails at an
-    /// error reply.
+    /// Sends `pipeline`, [`DEPTH`] requests at a time, and returns the last reply.
     pub(crate) fn run(&mut self, pipeline: &Pipeline) -> Result<Reply> {
-        let mut last = Reply::Null;
-        let mut start = 0;
-        for ends in pipeline.ends.chunks(DEPTH) {
-            let end = ends[ends.len() - 1];
-            self.client
-                .stream()
-                .write_all(&pipeline.encoded[start..end])?;
-            start = end;
-
-            for _ in ends {
-                last = self.client.receive()?;
-                if let Reply::Error(message) = last {
-                    return Err(message.into());
-                }
-            }
-        }
-        Ok(last)
+        pipeline.send(&mut self.client, DEPTH)
     }
 
     /// Returns the CPU time that the server spends on [`Server::run`].

@@ -59,6 +59,10 @@ fn is_free(port: u16) -> bool {
 }
 
 fn first_ephemeral_port() -> u16 {
+    if cfg!(target_os = "macos") {
+        return 49_152;
+    }
+
     let range = fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range");
     let range = range.expect("Linux provides the range of ports for outgoing connections");
     let first = range.split_whitespace().next();
