@@ -140,7 +140,9 @@ impl Committer {
             return Ok(());
         }
 
-        // Without a committing thread, the first connection that resumes commits for all.
+        // Without a committing thread, the first connection that resumes commits for all. Yielding
+        // costs a lone client a second `epoll_wait`, but lets requests that have just arrived join
+        // the commit.
         if self.thread.is_none() {
             tokio::task::yield_now().await;
             return if self.has_acknowledged(position) {
