@@ -1,5 +1,6 @@
 //! The settings that CONFIG SET can change, under the names that Redis uses.
 
+use std::hash::{BuildHasher, RandomState};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering::Relaxed};
@@ -151,6 +152,8 @@ pub struct Settings {
     can_evict: AtomicBool,
     is_replicated: AtomicBool,
     memory: Arc<MemoryPool>,
+    /// See [`MemoryLimit::seed`].
+    lru_seed: u64,
 }
 
 impl Settings {
@@ -165,6 +168,7 @@ impl Settings {
             can_evict: true.into(),
             is_replicated: false.into(),
             memory: MemoryPool::new(options.memory_budget().ceilings(Deployment::Standalone)),
+            lru_seed: RandomState::new().hash_one(()),
         }
     }
 
@@ -242,6 +246,7 @@ impl Settings {
             },
             budget_bytes: budget.bytes,
             policy: Policy::ALL[value(Setting::MaxMemoryPolicy) as usize],
+            seed: self.lru_seed,
         };
 
         DataSettings {

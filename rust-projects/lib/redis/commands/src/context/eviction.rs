@@ -163,6 +163,8 @@ pub struct MemoryLimit {
     pub budget_bytes: u64,
     /// Selects the keys to remove if the data exceeds a limit.
     pub policy: Policy,
+    /// The seed of the LRU table's hash function. Clients must not know it.
+    pub seed: u64,
 }
 
 impl MemoryLimit {
@@ -175,6 +177,7 @@ impl MemoryLimit {
             },
             budget_bytes: u64::MAX,
             policy,
+            seed: 0,
         }
     }
 
@@ -183,8 +186,8 @@ impl MemoryLimit {
     #[inline]
     pub fn size(&self, records: &Footprint) -> Size {
         let lru_bytes = match self.policy.scope() {
-            Some(Scope::AllKeys) => recency::table_bytes(records.keys),
-            Some(Scope::ExpiringKeys) => recency::table_bytes(records.expiries),
+            Some(Scope::AllKeys) => records.keys.keys * recency::KEY_BYTES,
+            Some(Scope::ExpiringKeys) => records.expiries.keys * recency::KEY_BYTES,
             None => 0,
         };
         Size {
@@ -407,15 +410,14 @@ impl Evictor {
         recency: Option<Recency>,
         pool: &Arc<MemoryPool>,
     ) -> Self {
-        let table_bytes = limit.max.memory.min(limit.max.data.saturating_mul(2));
-        let restart = |scope| {
-            let recency = recency.unwrap_or_else(|| Recency::new(pool));
-            recency.restart(scope, table_bytes)
+        let keep_or_create = |scope| {
+            let kept = recency.filter(|recency| recency.scope == scope);
+            kept.unwrap_or_else(|| Recency::new(scope, limit.seed, pool))
         };
 
         Self {
             limit,
-            recency: limit.policy.scope().map(restart),
+            recency: limit.policy.scope().map(keep_or_create),
             written: Size::default(),
             room: None,
             next_relief_ms: 0,
@@ -440,6 +442,7 @@ impl Evictor {
 
     pub(crate) fn must_measure(&self) -> bool {
         self.room.is_none_or(|room| self.written.exceeds(room))
+            || self.recency.as_ref().is_some_and(|table| table.has_grown)
     }
 
     /// Measures the data if necessary, and chooses the next keys to remove. `is_fragmented` is true
@@ -470,7 +473,9 @@ impl Evictor {
         if needs_relief {
             self.next_relief_ms = now.steady_ms + RELIEF_INTERVAL_MS;
             goal.memory = goal.memory.max(STEP_BYTES);
-            self.recency.iter_mut().for_each(Recency::defragment);
+        }
+        if let Some(table) = self.recency.as_mut().filter(|table| table.has_grown) {
+            table.trim(reader)?;
         }
 
         let (victims, freed) = match &mut self.recency {

@@ -13,7 +13,7 @@ use crate::clock::StoreTime;
 use crate::context::cursors::Cursors;
 use crate::context::eviction::{Eviction, Evictor, Growth, MemoryLimit, Reserve};
 use crate::context::messages::Message;
-use crate::context::recency::{Recency, UseKind};
+use crate::context::recency::Recency;
 use crate::hash::hash;
 use crate::keyspace::{Column, KEY_OVERHEAD_BYTES, Metadata};
 use crate::{Context, Database, KeyspaceEvents, Result};
@@ -269,17 +269,19 @@ impl LocalState {
     /// # Errors
     /// Reading failed.
     pub fn record_reads(&self, reader: &dyn Reader, engine_keys: &[Bytes]) -> Result<()> {
-        for key in engine_keys {
-            if Database::of_value_key(key).is_some() && reader.contains(key)? {
-                self.with_recency(|recency| recency.touch(key, UseKind::Other));
+        for engine_key in engine_keys {
+            if let Some((database, key)) = Database::of_value_key(engine_key)
+                && reader.contains(engine_key)?
+            {
+                self.with_recency(|recency| recency.touch(database, key));
             }
         }
         Ok(())
     }
 
     pub(crate) fn note_read(&self, database: Database, key: &[u8], metadata: &Metadata) {
-        let expires_at_ms = metadata.expires_at_ms;
-        self.with_recency(|recency| recency.note_read(&database.value_key(key), expires_at_ms));
+        let has_expiry = metadata.expires_at_ms.is_some();
+        self.with_recency(|recency| recency.note_read(database, key, has_expiry));
     }
 
     fn with_recency<T>(&self, work: impl FnOnce(&mut Recency) -> T) -> Option<T> {

@@ -1,51 +1,49 @@
-//! The order in which keys were used, for the eviction policies `allkeys-lru` and `volatile-lru`.
+//! Sampled LRU, for the eviction policies `allkeys-lru` and `volatile-lru`.
 //!
-//! The order exists only in memory. Keys that were not used since the server started count as the
-//! oldest ones. Unless stated otherwise, keys in this module are the engine keys of metadata
-//! records.
+//! The *LRU table* has the time of each key's last use. It identifies a key by 40 bits of its hash,
+//! and so needs no copy of it. Eviction samples keys from the engine's index, looks up their times,
+//! and takes the oldest eighth.
+//!
+//! The table exists only in memory. A key that it lacks was not used since the server started, and
+//! counts as the oldest.
+//!
+//! Time is logical: the clock advances with the number of uses, so it suits a cache of any speed.
+//! When it runs out, all times are halved, which keeps their order.
 
-use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
+use std::hash::{DefaultHasher, Hasher};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hashlink::LinkedHashMap;
-use storage::pool::{MemoryPool, Part, Pressure, Reservation, block_bytes};
-use storage::{Direction, KeyRange, Op, Reader, Usage};
+use hashlink::LinkedHashSet;
+use storage::pool::{MemoryPool, Part, Reservation, block_bytes};
+use storage::{Direction, KeyRange, Op, Reader};
 
 use crate::context::cursors::starting_at;
 use crate::hash::hash;
 use crate::keyspace::{self, Column};
 use crate::{Database, Result};
 
-/// Maximum number of used keys that one search for unused keys skips.
-const MAX_SKIPPED: usize = 10_000;
+/// Average memory of the table for one key, in bytes: a [`Slot`] and its share of the empty ones.
+pub(super) const KEY_BYTES: u64 = 8;
+/// Number of hash tables for each database. One of them blocks the server while it grows, so each
+/// has only a part of the keys.
+const SHARDS: usize = 256;
+/// Number of ticks of the clock during as many uses as the table has keys.
+const TICKS_PER_ROUND: usize = 256;
+
+/// A sample consists of up to this many runs of [`RUN_KEYS`] adjacent keys.
+const SAMPLE_RUNS: usize = 16;
+const RUN_KEYS: usize = 16;
+/// Number of sampled keys for each victim.
+const KEYS_PER_VICTIM: usize = 8;
+
 /// Maximum size of the keys that [`Recency::take_reads`] returns, in bytes.
 const MAX_READS_BYTES: usize = 1 << 20;
-/// Number of keys from which another thread frees their memory, when all are forgotten at once.
-const MIN_KEYS_FREED_ELSEWHERE: usize = 10_000;
-
-/// Memory in bytes that the table may always take.
-const MIN_TABLE_BYTES: u64 = 64 << 10;
-/// Number of lists for each database. A hash table blocks the server while it doubles, so each has
-/// only a part of the keys.
-const SHARDS: u64 = 16;
-/// Memory of a node in a list: two links, the key's pointer and length, and its [`Use`].
-const NODE_BYTES: u64 = block_bytes(4 * size_of::<usize>() + size_of::<Use>()) as u64;
-/// Memory of a slot in a hash table: a pointer and a control byte.
-const SLOT_BYTES: u64 = size_of::<usize>() as u64 + 1;
-
-/// Returns the memory that the table needs for `keys`, in bytes. Its hash tables are at least half
-/// full, and the allocator rounds each key up by about an eighth.
-#[inline]
-pub(super) fn table_bytes(keys: Usage) -> u64 {
-    keys.keys * (NODE_BYTES + 2 * SLOT_BYTES + 8) + keys.key_bytes + keys.key_bytes / 8
-}
 
 /// The keys that may be evicted.
-#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Scope {
-    #[default]
     AllKeys,
     ExpiringKeys,
 }
@@ -58,386 +56,509 @@ impl Scope {
             Self::ExpiringKeys => Column::Expiry,
         }
     }
-
-    /// Returns true if `key` with the metadata `record` is one of these keys.
-    fn contains(self, key: &[u8], record: &[u8]) -> bool {
-        self == Self::AllKeys || keyspace::expiry_in(key, record).is_some()
-    }
 }
 
-/// The way in which a key was used.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum UseKind {
-    /// A read on this server, which [`Recency::take_reads`] reports.
-    LocalRead,
-    /// A write, or a read that another replica has reported.
-    Other,
-}
-
-/// The latest use of a key.
-#[derive(Debug, Clone, Copy)]
-struct Use {
-    /// Its position among all uses.
-    number: u64,
-    kind: UseKind,
-}
-
-/// The keys in a scope that were used since the server started.
+/// The LRU table: the keys in a scope that were used since the server started.
 #[derive(Debug)]
 pub(crate) struct Recency {
-    scope: Scope,
-    lists: Lists,
-    /// All that `lists` has allocated.
+    pub(crate) scope: Scope,
+    seed: u64,
+    /// Each database has its own shards, so that FLUSHDB need not visit its keys.
+    shards: BTreeMap<Database, Vec<Shard>>,
+    /// Number of keys in all shards.
+    len: usize,
+    /// The slots of all shards.
     memory: Reservation,
-    /// Number of calls of [`Recency::defragment`].
-    moved_lists: usize,
-    /// Number of uses so far.
-    uses: u64,
-    /// The value of `uses` at the last call of [`Recency::take_reads`].
-    reported: u64,
-    /// An engine key in the column of the scope. The keys of all earlier entries were used.
-    first_unused: Bytes,
-    /// The memory in bytes above which the oldest keys are forgotten. Otherwise, keys that a
-    /// failed script has written and read would stay forever.
-    max_bytes: u64,
-}
-
-/// The lists by database and shard. Each database has its own, so that FLUSHDB need not visit its
-/// keys.
-type Lists = BTreeMap<(Database, u64), UsedKeys>;
-
-/// Returns the list for `key`; `None` if it is not the engine key of a metadata record.
-fn list_of(key: &[u8]) -> Option<(Database, u64)> {
-    let (database, _) = Database::of_value_key(key)?;
-    Some((database, hash(key) % SHARDS))
-}
-
-/// Some of the used keys, the least recently used one first.
-#[derive(Debug, Default)]
-struct UsedKeys {
-    keys: LinkedHashMap<Box<[u8]>, Use>,
-    /// Number of allocated nodes. The map keeps those of removed keys for new ones.
-    nodes: usize,
-    /// Memory of the keys themselves, in bytes.
-    key_bytes: u64,
-}
-
-impl UsedKeys {
-    /// Returns the memory that this list has allocated, in bytes.
-    fn bytes(&self) -> u64 {
-        let slots = self.keys.capacity().next_power_of_two() as u64;
-        self.key_bytes + self.nodes as u64 * NODE_BYTES + slots * SLOT_BYTES
-    }
-
-    fn touch(&mut self, key: &[u8], latest: Use) {
-        if let Some(earlier) = self.keys.to_back(key) {
-            *earlier = latest;
-            return;
-        }
-
-        self.keys.insert(key.into(), latest);
-        self.key_bytes += block_bytes(key.len()) as u64;
-        self.nodes = self.nodes.max(self.keys.len());
-    }
-
-    fn forget(&mut self, key: &[u8]) {
-        if self.keys.remove(key).is_some() {
-            self.key_bytes -= block_bytes(key.len()) as u64;
-        }
-
-        if self.keys.len() < self.nodes - self.nodes / 8 {
-            self.keys.shrink_to_fit();
-            self.nodes = self.keys.len();
-        }
-    }
+    /// True if a shard has grown since the last [`Recency::trim`].
+    pub(crate) has_grown: bool,
+    now: u16,
+    uses_until_tick: usize,
+    random_numbers: u64,
+    /// `None` until the first [`Recency::take_reads`], which only a cluster calls.
+    reads: Option<Reads>,
 }
 
 impl Recency {
     /// Creates an empty table that counts its memory in `pool`.
-    pub(crate) fn new(pool: &Arc<MemoryPool>) -> Self {
-        Self {
-            scope: Scope::default(),
-            lists: Lists::new(),
-            memory: pool.reserve(Part::LruTable),
-            moved_lists: 0,
-            uses: 0,
-            reported: 0,
-            first_unused: Bytes::new(),
-            max_bytes: u64::MAX,
-        }
-    }
-
-    /// Limits the table to `max_bytes` of memory, and searches for unused keys from the beginning.
-    /// Keeps the order unless the scope changes.
-    pub(crate) fn restart(self, scope: Scope, max_bytes: u64) -> Self {
-        let kept = if scope == self.scope {
-            self
-        } else {
-            Self::new(self.memory.pool())
-        };
+    pub(crate) fn new(scope: Scope, seed: u64, pool: &Arc<MemoryPool>) -> Self {
         Self {
             scope,
-            max_bytes: max_bytes.max(MIN_TABLE_BYTES),
-            first_unused: Bytes::new(),
-            ..kept
+            seed,
+            shards: BTreeMap::new(),
+            len: 0,
+            memory: pool.reserve(Part::LruTable),
+            has_grown: false,
+            now: 0,
+            uses_until_tick: 0,
+            random_numbers: 0,
+            reads: None,
         }
     }
 
-    /// Records a read of `key`, which has the expiry time `expires_at_ms`.
-    pub(crate) fn note_read(&mut self, key: &[u8], expires_at_ms: Option<u64>) {
-        if self.scope == Scope::AllKeys || expires_at_ms.is_some() {
-            self.touch(key, UseKind::LocalRead);
+    /// Records a read of `key` on this server.
+    pub(crate) fn note_read(&mut self, database: Database, key: &[u8], has_expiry: bool) {
+        if self.scope == Scope::AllKeys || has_expiry {
+            self.touch(database, key);
+            if let Some(reads) = &mut self.reads {
+                reads.add(database.value_key(key));
+            }
+        }
+    }
+
+    /// Returns the engine keys of the metadata records that were read since the last call, in the
+    /// order of their use.
+    pub(crate) fn take_reads(&mut self) -> Vec<Bytes> {
+        let reads = self.reads.replace(Reads::default());
+        reads.map_or(Vec::new(), |reads| Vec::from_iter(reads.keys))
+    }
+
+    /// Marks the keys that `ops` write as used, and forgets those that leave the scope.
+    pub(crate) fn record(&mut self, ops: &[Op]) {
+        for op in ops {
+            let (engine_key, stays) = match op {
+                Op::Put { key, value } => (
+                    key,
+                    self.scope == Scope::AllKeys || keyspace::expiry_in(key, value).is_some(),
+                ),
+                Op::Delete { key } => (key, false),
+                Op::DeleteRange { range } => {
+                    self.forget_databases(range);
+                    continue;
+                }
+            };
+
+            match Database::of_value_key(engine_key) {
+                Some((database, key)) if stays => self.touch(database, key),
+                Some((database, key)) => self.change_shard(database, key, Shard::remove),
+                None => {}
+            }
         }
     }
 
     /// Makes `key` the most recently used key.
-    pub(crate) fn touch(&mut self, key: &[u8], kind: UseKind) {
-        self.uses += 1;
-        let latest = Use {
-            number: self.uses,
-            kind,
-        };
-        self.change_list(key, |used| used.touch(key, latest));
+    pub(crate) fn touch(&mut self, database: Database, key: &[u8]) {
+        if self.uses_until_tick == 0 {
+            self.tick();
+        }
+        self.uses_until_tick -= 1;
 
-        // Forgetting more keys than are added lets the table shrink.
-        for _ in 0..2 {
-            if self.memory.bytes() > self.max_bytes
-                || self.memory.pool().pressure() == Pressure::Exhausted
-            {
-                self.forget_oldest();
+        let time = self.now;
+        self.change_shard(database, key, |shard, fingerprint| {
+            shard.insert(Slot { fingerprint, time });
+        });
+    }
+
+    fn tick(&mut self) {
+        if self.now == u16::MAX {
+            self.now = self.now.div_ceil(2);
+            let shards = self.shards.values_mut().flatten();
+            for slot in shards.flat_map(|shard| &mut shard.slots) {
+                slot.time = slot.time.div_ceil(2);
             }
         }
+
+        self.now += 1;
+        self.uses_until_tick = 1 + self.len / TICKS_PER_ROUND;
     }
 
-    #[cold]
-    fn forget_oldest(&mut self) {
-        let oldest = by_use(&self.lists).next().map(Box::<[u8]>::from);
-        if let Some(oldest) = oldest {
-            self.forget(&oldest);
-            // The forgotten key now counts as unused, and may sort before `first_unused`.
-            self.first_unused.clear();
+    /// Returns the time of the last use of the key with this entry in the scope's column.
+    fn last_use(&self, entry: &Bytes) -> Option<u16> {
+        let metadata_key = keyspace::metadata_key_of(entry)?;
+        let (database, key) = Database::of_value_key(&metadata_key)?;
+
+        let (shard, fingerprint) = self.locate(key);
+        self.shards.get(&database)?[shard].get(fingerprint)
+    }
+
+    /// Returns the number of the shard for `key`, and its fingerprint. SipHash with a secret seed
+    /// keeps a client from choosing keys that collide.
+    fn locate(&self, key: &[u8]) -> (usize, u32) {
+        let mut hasher = DefaultHasher::new();
+        hasher.write_u64(self.seed);
+        hasher.write(key);
+
+        let hash = hasher.finish();
+        ((hash >> 32) as usize % SHARDS, hash as u32)
+    }
+
+    /// Calls `change` with the shard and the fingerprint of `key`, and counts the memory.
+    fn change_shard(
+        &mut self,
+        database: Database,
+        key: &[u8],
+        change: impl FnOnce(&mut Shard, u32),
+    ) {
+        let (shard, fingerprint) = self.locate(key);
+        let shards = self.shards.entry(database);
+        let shard = &mut shards.or_insert_with(|| vec![Shard::default(); SHARDS])[shard];
+
+        let (old_len, old_bytes) = (shard.len, shard.bytes());
+        change(shard, fingerprint);
+
+        self.len = self.len + shard.len - old_len;
+        if shard.bytes() != old_bytes {
+            self.has_grown |= shard.bytes() > old_bytes;
+            self.memory
+                .resize(self.memory.bytes() + shard.bytes() - old_bytes);
         }
     }
 
-    fn forget(&mut self, key: &[u8]) {
-        self.change_list(key, |used| used.forget(key));
-    }
-
-    /// Calls `change` with the list for `key`, and counts its memory.
-    fn change_list(&mut self, key: &[u8], change: impl FnOnce(&mut UsedKeys)) {
-        let Some(list) = list_of(key) else {
-            return;
-        };
-        let mut others = self.memory.bytes();
-        let used = self
-            .lists
-            .entry(list)
-            .and_modify(|used| others -= used.bytes());
-        let used = used.or_default();
-
-        change(used);
-        if others + used.bytes() != self.memory.bytes() {
-            self.memory.resize(others + used.bytes());
+    /// Forgets the databases that `range` covers. Commands delete no other keys as a range.
+    fn forget_databases(&mut self, range: &KeyRange) {
+        if let Some(columns) = range.whole_columns().filter(|_| !range.is_empty()) {
+            self.shards
+                .retain(|database, _| !columns.contains(&database.column(Column::Metadata)));
+            self.recount();
         }
     }
 
-    /// Moves the keys of one list to new allocations, so that the pages between evicted keys become
-    /// free. Successive calls take the lists in turn.
-    pub(crate) fn defragment(&mut self) {
-        self.moved_lists += 1;
-        let turn = self.moved_lists % self.lists.len().max(1);
-        if let Some(used) = self.lists.values_mut().nth(turn) {
-            let mut moved = UsedKeys::default();
-            for (key, &latest) in &used.keys {
-                moved.touch(key, latest);
-            }
-            *used = moved;
-        }
-        self.memory
-            .resize(self.lists.values().map(UsedKeys::bytes).sum());
-    }
+    /// Forgets the oldest keys of each shard that has far more than its share of the keys in
+    /// `reader`. Otherwise, keys that a failed script has written and read would stay forever.
+    pub(crate) fn trim(&mut self, reader: &dyn Reader) -> Result<()> {
+        for (database, shards) in &mut self.shards {
+            let stored = reader.usage(database.column(self.scope.column()))?;
+            let share = stored.keys as usize / SHARDS;
 
-    /// Forgets the keys in `range`, which must not be empty.
-    fn forget_range(&mut self, range: &KeyRange) {
-        // Commands delete only whole databases as a range. If a part of one stayed in the table,
-        // eviction would merely choose keys that no longer exist.
-        let Some(columns) = range.whole_columns() else {
-            return;
-        };
-        let is_deleted = |(database, _): &(Database, u64), _: &mut UsedKeys| {
-            columns.contains(&database.column(Column::Metadata))
-        };
-        let forgotten = Vec::from_iter(self.lists.extract_if(.., is_deleted));
-        self.memory
-            .resize(self.lists.values().map(UsedKeys::bytes).sum());
-
-        let keys: usize = forgotten.iter().map(|(_, used)| used.keys.len()).sum();
-        if keys >= MIN_KEYS_FREED_ELSEWHERE {
-            // If no thread can be started, this one frees the memory.
-            let _ = std::thread::Builder::new().spawn(move || drop(forgotten));
-        }
-    }
-
-    pub(crate) fn record(&mut self, ops: &[Op]) {
-        for op in ops {
-            match op {
-                Op::Put { key, value } if Database::of_value_key(key).is_some() => {
-                    if self.scope.contains(key, value) {
-                        self.touch(key, UseKind::Other);
-                    } else {
-                        self.forget(key);
-                    }
+            // Chance alone practically never adds twice this margin to a shard.
+            let margin = share / 16 + 32;
+            for shard in shards {
+                if shard.len > share + 2 * margin {
+                    shard.keep_newest(share + margin);
                 }
-                Op::Delete { key } => self.forget(key),
-                Op::DeleteRange { range } if !range.is_empty() => self.forget_range(range),
-                Op::Put { .. } | Op::DeleteRange { .. } => {}
-            }
-        }
-    }
-
-    /// Returns the keys that were read since the last call, in the order of their use. Above
-    /// `MAX_READS_BYTES`, the oldest ones are left out.
-    pub(crate) fn take_reads(&mut self) -> Vec<Bytes> {
-        let first = std::mem::replace(&mut self.reported, self.uses) + 1;
-        let lists = self.lists.values().map(|used| used.keys.iter().rev());
-        let newest_first = merge(lists, |(_, latest)| Reverse(latest.number));
-
-        let mut keys = Vec::new();
-        let mut bytes = 0;
-        for (key, latest) in newest_first.take_while(|(_, latest)| latest.number >= first) {
-            bytes += size_of::<Bytes>() + key.len();
-            if bytes > MAX_READS_BYTES {
-                break;
-            }
-            if latest.kind == UseKind::LocalRead {
-                keys.push(Bytes::copy_from_slice(key));
             }
         }
 
-        keys.reverse();
-        keys
+        self.has_grown = false;
+        self.recount();
+        Ok(())
     }
 
-    /// Returns [victims](super::eviction::Eviction::victims) in the order in which they should be
-    /// evicted: first the stored keys without a recorded use, then the others by their last use.
+    fn recount(&mut self) {
+        let shards = || self.shards.values().flatten();
+        self.len = shards().map(|shard| shard.len).sum();
+        self.memory.resize(shards().map(Shard::bytes).sum());
+    }
+
+    /// Returns [victims](super::eviction::Eviction::victims), roughly the least recently used one
+    /// first.
     pub(crate) fn oldest_first<'a>(
         &'a mut self,
         reader: &'a dyn Reader,
     ) -> impl Iterator<Item = Result<Bytes>> {
-        let scope = self.scope;
-        let mut stored = stored_from(reader, scope.column(), self.first_unused.clone());
-        // This key sorts after the keys of all columns.
-        let end = Bytes::from_static(&[u8::MAX]);
-        let mut next_start = Some(&mut self.first_unused);
-        let lists = &self.lists;
-        let mut skipped = 0;
+        let mut taken = HashSet::new();
+        let mut oldest_last = Vec::new();
 
-        let unused = std::iter::from_fn(move || {
-            while skipped < MAX_SKIPPED {
-                let key = match stored.next().transpose() {
-                    Ok(key) => key,
-                    Err(error) => return Some(Err(error.into())),
-                };
-                if let Some(start) = &mut next_start {
-                    **start = key.clone().unwrap_or(end.clone());
+        std::iter::from_fn(move || {
+            if oldest_last.is_empty() {
+                match self.oldest_of_sample(reader, &taken) {
+                    Ok(keys) => oldest_last.extend(keys.into_iter().rev()),
+                    Err(error) => return Some(Err(error)),
                 }
-                let key = key?;
-                let was_used = keyspace::metadata_key_of(&key)
-                    .is_some_and(|metadata_key| is_used(lists, &metadata_key));
-                if !was_used {
-                    // The next search starts at this key, because the caller may fail to remove it.
-                    next_start = None;
-                    return Some(Ok(key));
-                }
-                skipped += 1;
             }
-            None
-        });
 
-        // The order can be wrong about an expiry: a script may have set it, and then have failed.
-        let used_keys = by_use(lists);
-        let used = used_keys.filter_map(move |key| match is_outside(scope, reader, key) {
-            Ok(true) => None,
-            Ok(false) => Some(Ok(Bytes::copy_from_slice(key))),
-            Err(error) => Some(Err(error)),
-        });
-        unused.chain(used)
-    }
-}
-
-fn is_used(lists: &Lists, key: &[u8]) -> bool {
-    let used = list_of(key).and_then(|list| lists.get(&list));
-    used.is_some_and(|used| used.keys.contains_key(key))
-}
-
-/// Returns the used keys of all databases, the least recently used one first.
-fn by_use(lists: &Lists) -> impl Iterator<Item = &[u8]> {
-    let lists = lists.values().map(|used| used.keys.iter());
-    merge(lists, |(_, latest)| latest.number).map(|(key, _)| &key[..])
-}
-
-/// Merges a few `lists`, each of which is sorted by `rank`.
-fn merge<T, R: Ord + Copy>(
-    lists: impl Iterator<Item = impl Iterator<Item = T>>,
-    rank: impl Fn(&T) -> R,
-) -> impl Iterator<Item = T> {
-    let mut lists = Vec::from_iter(lists.map(Iterator::peekable));
-    std::iter::from_fn(move || {
-        let ranked = lists
-            .iter_mut()
-            .filter_map(|list| Some((rank(list.peek()?), list)));
-        let (_, first) = ranked.min_by_key(|(rank, _)| *rank)?;
-        first.next()
-    })
-}
-
-/// Returns true if `key` is stored, but does not belong to `scope`.
-fn is_outside(scope: Scope, reader: &dyn Reader, key: &[u8]) -> Result<bool> {
-    if scope == Scope::AllKeys {
-        return Ok(false);
-    }
-    Ok(reader
-        .get(key)?
-        .is_some_and(|record| !scope.contains(key, &record)))
-}
-
-/// Returns the engine keys in `column` of all databases in order, beginning at `start`.
-fn stored_from(
-    reader: &dyn Reader,
-    column: Column,
-    start: Bytes,
-) -> impl Iterator<Item = storage::Result<Bytes>> {
-    let first_column = start.first().copied().unwrap_or(0);
-    Database::all()
-        .filter(move |database| database.column(column) >= first_column)
-        .flat_map(move |database| {
-            reader.scan_keys(
-                &starting_at(&database.range(column), &start),
-                Direction::Forward,
-            )
+            let victim = oldest_last.pop()?;
+            taken.insert(victim.clone());
+            Some(Ok(victim))
         })
+    }
+
+    /// Samples the keys that are not `taken`, and returns the oldest ones in order.
+    fn oldest_of_sample(
+        &mut self,
+        reader: &dyn Reader,
+        taken: &HashSet<Bytes>,
+    ) -> Result<Vec<Bytes>> {
+        let runs = Runs::of(reader, self.scope.column())?;
+
+        // If few keys are left, a sample might contain only new ones. Then read them all.
+        let is_complete = runs.len() <= SAMPLE_RUNS + 2 * taken.len() / RUN_KEYS;
+        let strata = if is_complete { runs.len() } else { SAMPLE_RUNS };
+
+        // Neighbours often have a similar age, for example if their names contain a counter. So
+        // take one run from each part of the key space (*stratified sampling*).
+        let mut sample = Vec::new();
+        for stratum in 0..strata {
+            let start = stratum * runs.len() / strata;
+            let end = (stratum + 1) * runs.len() / strata;
+            sample.extend(runs.read(start + self.random_below(end - start))?);
+        }
+
+        sample.retain(|key| !taken.contains(key));
+        sample.sort_by_cached_key(|key| self.last_use(key));
+        if !is_complete {
+            sample.truncate(sample.len().div_ceil(KEYS_PER_VICTIM));
+        }
+        Ok(sample)
+    }
+
+    fn random_below(&mut self, limit: usize) -> usize {
+        self.random_numbers += 1;
+        hash(&self.random_numbers.to_le_bytes()) as usize % limit
+    }
+}
+
+/// The keys in one column of all databases, divided into runs of at most [`RUN_KEYS`].
+struct Runs<'a> {
+    reader: &'a dyn Reader,
+    column: Column,
+    /// Number of runs in each database.
+    counts: Vec<(Database, usize)>,
+}
+
+impl<'a> Runs<'a> {
+    fn of(reader: &'a dyn Reader, column: Column) -> Result<Self> {
+        let mut counts = Vec::new();
+        for database in Database::all() {
+            let keys = reader.usage(database.column(column))?.keys as usize;
+            counts.push((database, keys.div_ceil(RUN_KEYS)));
+        }
+
+        Ok(Self {
+            reader,
+            column,
+            counts,
+        })
+    }
+
+    fn len(&self) -> usize {
+        self.counts.iter().map(|(_, count)| count).sum()
+    }
+
+    /// Returns the engine keys of the run with this `number`.
+    fn read(&self, mut number: usize) -> storage::Result<Vec<Bytes>> {
+        for &(database, count) in &self.counts {
+            if number >= count {
+                number -= count;
+                continue;
+            }
+
+            let range = database.range(self.column);
+            let rank = number * RUN_KEYS;
+            let Some(first) = self.reader.nth_key(&range, Direction::Forward, rank)? else {
+                break;
+            };
+            let rest = starting_at(&range, &first);
+            let keys = self.reader.scan_keys(&rest, Direction::Forward);
+            return keys.take(RUN_KEYS).collect();
+        }
+        Ok(Vec::new())
+    }
+}
+
+/// The latest keys that were read, up to [`MAX_READS_BYTES`].
+#[derive(Debug, Default)]
+struct Reads {
+    keys: LinkedHashSet<Bytes>,
+    bytes: usize,
+}
+
+impl Reads {
+    fn add(&mut self, key: Bytes) {
+        let size = |key: &Bytes| size_of::<Bytes>() + key.len();
+        if !self.keys.to_back(&key) {
+            self.bytes += size(&key);
+            self.keys.insert(key);
+        }
+
+        while self.bytes > MAX_READS_BYTES
+            && let Some(oldest) = self.keys.pop_front()
+        {
+            self.bytes -= size(&oldest);
+        }
+    }
+}
+
+/// The last use of a key, in six bytes.
+#[derive(Debug, Default, Clone, Copy)]
+#[repr(C, packed(2))]
+struct Slot {
+    fingerprint: u32,
+    /// 0 if the slot is empty.
+    time: u16,
+}
+
+impl Slot {
+    fn is_used(&self) -> bool {
+        self.time != 0
+    }
+}
+
+/// A hash table with linear probing, between half and seven eighths full. A `HashMap` would take
+/// up to three times the memory, because it doubles, and keeps tombstones.
+#[derive(Debug, Default, Clone)]
+struct Shard {
+    slots: Box<[Slot]>,
+    len: usize,
+}
+
+impl Shard {
+    fn bytes(&self) -> u64 {
+        size_of_val(&*self.slots) as u64
+    }
+
+    fn get(&self, fingerprint: u32) -> Option<u16> {
+        Some(self.slots[self.find(fingerprint)?].time)
+    }
+
+    fn insert(&mut self, slot: Slot) {
+        if 8 * (self.len + 1) > 7 * self.slots.len() && self.find(slot.fingerprint).is_none() {
+            self.keep_newest(self.len);
+        }
+
+        let index = self.probe(slot.fingerprint);
+        self.len += usize::from(!self.slots[index].is_used());
+        self.slots[index] = slot;
+    }
+
+    fn remove(&mut self, fingerprint: u32) {
+        let Some(mut gap) = self.find(fingerprint) else {
+            return;
+        };
+
+        // A search ends at an empty slot, so move back each later slot whose search passes the gap
+        // (Knuth, The Art of Computer Programming, section 6.4, algorithm R).
+        let mut index = self.after(gap);
+        while self.slots[index].is_used() {
+            let home = self.home(self.slots[index].fingerprint);
+            if index.wrapping_sub(home) >= index.wrapping_sub(gap) {
+                self.slots[gap] = self.slots[index];
+                gap = index;
+            }
+            index = self.after(index);
+        }
+        self.slots[gap] = Slot::default();
+        self.len -= 1;
+
+        if 2 * (self.len + 2) < self.slots.len() {
+            self.keep_newest(self.len);
+        }
+    }
+
+    /// Moves the newest `len` keys to the smallest block of memory that has room for one more.
+    fn keep_newest(&mut self, len: usize) {
+        let mut used = Vec::from_iter(self.slots.iter().copied().filter(Slot::is_used));
+        if len < used.len() {
+            used.sort_by_key(|slot| std::cmp::Reverse(slot.time));
+            used.truncate(len);
+        }
+
+        let bytes = block_bytes((8 * (len + 1)).div_ceil(7) * size_of::<Slot>());
+        self.slots = vec![Slot::default(); bytes / size_of::<Slot>()].into();
+        self.len = len;
+        for slot in used {
+            self.slots[self.probe(slot.fingerprint)] = slot;
+        }
+    }
+
+    fn find(&self, fingerprint: u32) -> Option<usize> {
+        let index = (self.len > 0).then(|| self.probe(fingerprint))?;
+        self.slots[index].is_used().then_some(index)
+    }
+
+    /// Returns the index of the slot with `fingerprint`, or of the empty slot where it belongs.
+    fn probe(&self, fingerprint: u32) -> usize {
+        let mut index = self.home(fingerprint);
+        while self.slots[index].is_used() && self.slots[index].fingerprint != fingerprint {
+            index = self.after(index);
+        }
+        index
+    }
+
+    /// Returns the index at which the search for `fingerprint` begins.
+    fn home(&self, fingerprint: u32) -> usize {
+        ((u64::from(fingerprint) * self.slots.len() as u64) >> 32) as usize
+    }
+
+    fn after(&self, index: usize) -> usize {
+        if index + 1 == self.slots.len() {
+            0
+        } else {
+            index + 1
+        }
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use storage::MemoryEngine;
+
     use super::*;
 
+    fn table_with(databases: &[Database], keys: u32) -> Recency {
+        let mut table = Recency::new(Scope::AllKeys, 0, &Arc::default());
+        for &database in databases {
+            (0..keys).for_each(|key| table.touch(database, &key.to_le_bytes()));
+        }
+        table
+    }
+
+    fn last_use(table: &Recency, database: Database, key: u32) -> Option<u16> {
+        table.last_use(&database.value_key(&key.to_le_bytes()))
+    }
+
     #[test]
-    fn flush_forgets_one_database_and_keeps_the_order_of_the_others() {
-        let databases = Vec::from_iter(Database::all().take(3));
-        let mut recency = Recency::new(&Arc::default());
-        let mut kept = Vec::new();
-        for number in 0..3 * MIN_KEYS_FREED_ELSEWHERE {
-            let key = databases[number % 3].value_key(number.to_string().as_bytes());
-            recency.touch(&key, UseKind::LocalRead);
-            if number % 3 != 1 {
-                kept.push(key);
+    fn shard_agrees_with_a_map_while_it_grows_and_shrinks() {
+        let mut shard = Shard::default();
+        let mut model = BTreeMap::new();
+        for time in 1..=20_000u16 {
+            let random = hash(&time.to_le_bytes());
+            let fingerprint = hash(&[random as u8]) as u32;
+
+            let insert_percent = [95, 50, 2][usize::from(time) / 2000 % 3];
+            if (random >> 8) % 100 < insert_percent {
+                shard.insert(Slot { fingerprint, time });
+                model.insert(fingerprint, time);
+            } else {
+                assert_eq!(shard.get(fingerprint), model.remove(&fingerprint));
+                shard.remove(fingerprint);
             }
+
+            assert_eq!(shard.get(fingerprint), model.get(&fingerprint).copied());
+            assert_eq!(shard.len, model.len());
+            assert!(shard.slots.len() <= 2 * (shard.len + 2));
+        }
+    }
+
+    #[test]
+    fn table_takes_about_the_memory_that_the_budget_counts() {
+        for keys in [30_000, 33_000, 36_000, 39_000] {
+            let bytes = table_with(&[Database::default()], keys).memory.bytes();
+            let percent = 100 * bytes / (u64::from(keys) * KEY_BYTES);
+            assert!((90..=105).contains(&percent), "{keys}: {percent}");
+        }
+    }
+
+    #[test]
+    fn order_survives_when_the_clock_runs_out() {
+        let database = Database::default();
+        let mut table = table_with(&[], 0);
+        for key in 0..5u32 {
+            (0..40_000).for_each(|_| table.touch(database, &key.to_le_bytes()));
         }
 
+        let times = [9, 0, 1, 2, 3, 4].map(|key| last_use(&table, database, key));
+        assert!(times.is_sorted_by(|older, newer| older < newer));
+    }
+
+    #[test]
+    fn flush_forgets_only_its_own_database() {
+        let databases = Vec::from_iter(Database::all().take(2));
+        let mut table = table_with(&databases, 1000);
         let range = databases[1].range(Column::Metadata);
-        recency.record(&[Op::DeleteRange { range }]);
-        assert!(by_use(&recency.lists).eq(kept.iter().map(|key| &key[..])));
-        assert_eq!(recency.take_reads(), kept);
+        table.record(&[Op::DeleteRange { range }]);
+
+        assert!((0..1000).all(|key| last_use(&table, databases[0], key).is_some()));
+        let alone = table_with(&databases[..1], 1000);
+        assert_eq!(table.memory.bytes(), alone.memory.bytes());
+    }
+
+    #[test]
+    fn trim_forgets_the_oldest_keys_if_they_are_not_stored() {
+        let database = Database::default();
+        let mut table = table_with(&[database], 50_000);
+        table.trim(&MemoryEngine::new()).unwrap();
+
+        assert!(table.memory.bytes() <= 64 << 10);
+        assert!((49_000..50_000).all(|key| last_use(&table, database, key).is_some()));
     }
 }

@@ -3,6 +3,8 @@
 use commands::clock::StoreTime;
 use commands::eviction::{MemoryLimit, Policy};
 use resp::Reply;
+use storage::file::fault::SplitMix64;
+use storage::pool::Part;
 use storage::{Batch, Engine};
 
 use crate::support::store::Store;
@@ -20,22 +22,29 @@ fn limit_to_three_values(store: &Store, policy: Policy) {
 fn run(store: &mut Store, lines: &str) -> Reply {
     let mut last = Reply::Null;
     for line in lines.split(", ") {
-        let (reply, changes) = store.run(&words(&line.replace('V', &"v".repeat(100_000))));
-        store.local.record(changes.ops());
-
-        let eviction = store
-            .local
-            .plan_eviction(&store.data, StoreTime::at(store.now_ms))
-            .unwrap();
-        let mut removals = Batch::new();
-        eviction.apply(&store.data, &mut removals).unwrap();
-        store.data.write(&removals).unwrap();
-        store.local.record(removals.ops());
-
-        store.is_full = eviction.is_full;
-        last = reply;
+        last = execute(store, &line.replace('V', &"v".repeat(100_000)));
+        evict(store);
     }
     last
+}
+
+fn execute(store: &mut Store, line: &str) -> Reply {
+    let (reply, changes) = store.run(&words(line));
+    store.local.record(changes.ops());
+    reply
+}
+
+fn evict(store: &mut Store) {
+    let eviction = store
+        .local
+        .plan_eviction(&store.data, StoreTime::at(store.now_ms))
+        .unwrap();
+    let mut removals = Batch::new();
+    eviction.apply(&store.data, &mut removals).unwrap();
+    store.data.write(&removals).unwrap();
+    store.local.record(removals.ops());
+
+    store.is_full = eviction.is_full;
 }
 
 fn keys(names: &str) -> Reply {
@@ -157,15 +166,40 @@ fn key_chosen_for_eviction_stays_if_its_ttl_is_removed() {
 /// A script can write and read keys, and then fail.
 #[test]
 fn lru_takes_bounded_memory_for_keys_that_were_never_stored() {
-    let store = Store::new();
+    let store = &mut Store::new();
+    limit_to_three_values(store, Policy::AllKeysLru);
+    run(store, "PING");
+
     let mut unwritten = Store::new();
-    limit_to_three_values(&store, Policy::AllKeysLru);
-    for number in 0..100 {
-        let key = format!("{number:10000}");
+    for number in 0..30_000 {
+        let key = number.to_string();
         unwritten.run(&["SET", &key, ""]);
         store.dry_run(&unwritten.data, &["GET", &key]);
     }
-    assert!(store.local.take_reads().len() <= 70);
+    run(store, "PING");
+    assert!(store.local.memory().used(Part::LruTable) <= 64 << 10);
+}
+
+#[test]
+fn replica_reports_each_of_its_latest_reads_once() {
+    let store = &mut Store::new();
+    store
+        .local
+        .limit_memory(Some(MemoryLimit::new(u64::MAX, Policy::AllKeysLru)));
+    store.local.take_reads();
+
+    run(store, "MSET a 1 b 1 c 1, MGET a b a");
+    assert_eq!(store.local.take_reads(), ["rb", "ra"]);
+
+    for number in 0..30 {
+        run(
+            store,
+            &format!("SET {number:050000} 1, GET {number:050000}"),
+        );
+    }
+    let reads = store.local.take_reads();
+    assert_eq!(reads.len(), 20);
+    assert!(reads[19].ends_with(b"29"));
 }
 
 /// One eviction takes at most 4 MiB of keys.
@@ -203,4 +237,119 @@ fn volatile_ttl_searches_once_for_several_writes() {
     let count = Reply::Integer;
     assert_eq!(run(store, "SET new1 1 EX 99, DBSIZE"), count(1999));
     assert_eq!(run(store, "SET new2 1 EX 99, DBSIZE"), count(2000));
+}
+
+/// Number of keys in the caches of the following tests: several times as many as a sample has.
+const CACHED_KEYS: usize = 1000;
+/// Number of requests between two evictions. As in a large cache, each then takes many keys.
+const STEP: usize = 50;
+
+/// Limits `store` to the size of its data.
+fn limit_to_present_size(store: &Store, policy: Policy) {
+    let bytes = commands::keyspace::used_bytes(&store.data).unwrap();
+    let limit = MemoryLimit::new(bytes, policy);
+    store.local.limit_memory(Some(limit));
+}
+
+/// Returns a full cache with the keys `old0000` and so on, none of which was used since the start.
+fn full_cache(policy: Policy) -> Store {
+    let mut store = Store::new();
+    for number in 0..CACHED_KEYS {
+        store.call(&format!("SET old{number:04} 1 EX 999"));
+    }
+    limit_to_present_size(&store, policy);
+    store
+}
+
+/// Returns true if `key` exists, without using it.
+fn exists(store: &mut Store, key: &str) -> bool {
+    store.call(&format!("EXISTS {key}")) == Reply::Integer(1)
+}
+
+#[test]
+fn sampled_lru_hits_nearly_as_often_as_exact_lru() {
+    const REQUESTS: usize = 8000;
+
+    // With a shift, the popular keys change all the time.
+    for (policy, shift_percent) in [(Policy::AllKeysLru, 0), (Policy::VolatileLru, 2)] {
+        let store = &mut full_cache(policy);
+        let mut exact = vec![usize::MAX; CACHED_KEYS];
+        let mut random = SplitMix64::new(1);
+        let (mut hits, mut exact_hits) = (0, 0);
+
+        for request in 0..REQUESTS {
+            // Zipf's distribution with the exponent 1, over 20,000 keys.
+            let rank = 20_000f64.powf(random.below(1 << 20) as f64 / f64::from(1 << 20));
+            let key = rank as usize + request * shift_percent / 100;
+
+            if execute(store, &format!("GET {key:07}")) == Reply::Null {
+                execute(store, &format!("SET {key:07} 1 EX 999"));
+            } else {
+                hits += 1;
+            }
+
+            if let Some(position) = exact.iter().rposition(|&cached| cached == key) {
+                exact.remove(position);
+                exact_hits += 1;
+            }
+            exact.push(key);
+
+            if request % STEP == 0 {
+                evict(store);
+                exact.drain(..exact.len() - CACHED_KEYS);
+            }
+        }
+        assert!(hits + REQUESTS / 200 >= exact_hits, "{hits} {exact_hits}");
+    }
+}
+
+#[test]
+fn sampled_lru_spares_new_keys_whose_order_is_their_age() {
+    // With as many prefixes as a sample has runs, evenly spaced runs would all have the same age.
+    for (databases, prefixes) in [(1, 1), (1, 16), (16, 1)] {
+        let store = &mut Store::new();
+        let select = |number: usize| format!("SELECT {}", number % databases);
+        let key = |number: usize| format!("{:02}:{number:04}", number % prefixes);
+
+        for number in 0..2 * CACHED_KEYS {
+            execute(store, &select(number));
+            execute(store, &format!("SET {} 1", key(number)));
+            if number == CACHED_KEYS {
+                limit_to_present_size(store, Policy::AllKeysLru);
+            } else if number % STEP == 0 {
+                evict(store);
+            }
+        }
+
+        for number in 3 * CACHED_KEYS / 2..2 * CACHED_KEYS {
+            execute(store, &select(number));
+            assert!(exists(store, &key(number)), "{databases} {prefixes}");
+        }
+    }
+}
+
+#[test]
+fn sampled_lru_prefers_keys_that_are_unused_since_the_start() {
+    let store = &mut full_cache(Policy::AllKeysLru);
+    let used = Vec::from_iter((0..100).map(|number| format!("old{number:04}")));
+    run(store, &format!("MGET {}", used.join(" ")));
+
+    for number in 0..700 {
+        execute(store, &format!("SET new{number:04} 1 EX 999"));
+        if number % STEP == 0 {
+            evict(store);
+        }
+    }
+    assert!(used.iter().all(|key| exists(store, key)));
+}
+
+#[test]
+fn value_that_displaces_nearly_all_keys_stays() {
+    let store = &mut full_cache(Policy::AllKeysLru);
+    let bytes = commands::keyspace::used_bytes(&store.data).unwrap();
+    let value = "v".repeat(bytes as usize * 98 / 100);
+    run(store, &format!("SET new {value}"));
+
+    assert!(!store.is_full);
+    assert!(exists(store, "new"));
 }
