@@ -44,13 +44,13 @@
 //! triggers it. It needs free space for two segments, without which writes fail. Recovery after a
 //! failed fsync relies on Linux dropping the cached pages when asked.
 //!
-//! The full engine, [`storage::kvs`], adds hint files, background compaction, group commit, range
-//! scans and snapshots.
+//! Milestone 4 adds concurrent readers and background compaction. The full engine,
+//! [`storage::kvs`], also has hint files, group commit, range scans and snapshots.
 
 mod error;
-mod record;
-mod segment;
+pub mod record;
+pub mod segment;
 mod store;
 
 pub use error::{KvsError, Result};
-pub use store::{KvStore, Options};
+pub use store::{KvStore, Options, Parts, check_owner};

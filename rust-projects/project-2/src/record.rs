@@ -15,7 +15,8 @@ pub(crate) const HEADER_BYTES: usize = 16;
 const TOMBSTONE: u32 = u32::MAX;
 
 /// One write.
-pub(crate) struct Record {
+pub struct Record {
+    /// The key, which may be empty.
     pub key: Vec<u8>,
     /// `None` is a *tombstone*, which hides the key's older records from recovery.
     pub value: Option<Vec<u8>>,
@@ -23,7 +24,10 @@ pub(crate) struct Record {
 
 impl Record {
     /// Creates a record whose lengths fit in a header.
-    pub(crate) fn new(key: String, value: Option<String>) -> Result<Self> {
+    ///
+    /// # Errors
+    /// [`KvsError::TooLarge`].
+    pub fn new(key: String, value: Option<String>) -> Result<Self> {
         let longest = key.len().max(value.as_ref().map_or(0, String::len));
         if longest >= TOMBSTONE as usize {
             return Err(KvsError::TooLarge);

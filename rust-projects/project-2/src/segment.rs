@@ -11,30 +11,44 @@ use crate::{KvsError, Result};
 /// The end of a segment's file name, which carries the format version.
 const SUFFIX: &str = ".v1.bitcask";
 
+/// The name of a compaction's output until it is complete and durable.
+pub const MERGE_FILE: &str = "bitcask-merge.tmp";
+
 /// The position of a record. Locations sort in log order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Location {
+pub struct Location {
+    /// The ID of the segment.
     pub segment: u64,
+    /// The start of the record, in bytes.
     pub offset: u64,
     /// The length in bytes, including the header.
     pub len: u64,
 }
 
-pub(crate) struct Segment {
+/// An open segment. A clone reads the same file.
+#[derive(Clone)]
+pub struct Segment {
+    /// The number in the file's name. The IDs of a log have no gaps.
     pub id: u64,
+    /// The file's final name, even while compaction still writes it as [`MERGE_FILE`].
     pub path: PathBuf,
+    /// The file, which stays readable after it is deleted.
     pub file: Arc<dyn File>,
     /// The offset at which the valid records end.
     pub len: u64,
 }
 
 impl Segment {
-    pub(crate) fn path(directory: &Path, id: u64) -> PathBuf {
+    /// Returns the path of the segment `id`.
+    pub fn path(directory: &Path, id: u64) -> PathBuf {
         directory.join(format!("{id:010}{SUFFIX}"))
     }
 
     /// Returns the IDs of the segments in `directory`, oldest first.
-    pub(crate) fn list(files: &dyn FileSystem, directory: &Path) -> Result<Vec<u64>> {
+    ///
+    /// # Errors
+    /// [`KvsError::UnknownVersion`]; I/O errors.
+    pub fn list(files: &dyn FileSystem, directory: &Path) -> Result<Vec<u64>> {
         let parse = |path: &Path| {
             path.file_name()?
                 .to_str()?
@@ -51,8 +65,8 @@ impl Segment {
             .collect()
     }
 
-    /// Wraps a file that is empty, or that the caller will [replay](Self::replay_next).
-    pub(crate) fn new(directory: &Path, id: u64, file: Arc<dyn File>) -> Self {
+    /// Wraps a file that is empty, or that the caller will replay.
+    pub fn new(directory: &Path, id: u64, file: Arc<dyn File>) -> Self {
         Self {
             id,
             path: Self::path(directory, id),
@@ -62,14 +76,20 @@ impl Segment {
     }
 
     /// Appends a record, which stays in the page cache until the file is synced.
-    pub(crate) fn append(&mut self, record: &Record) -> Result<Location> {
+    ///
+    /// # Errors
+    /// I/O errors.
+    pub fn append(&mut self, record: &Record) -> Result<Location> {
         let bytes = record.encode(self.len);
         self.file.write_all_at(&bytes, self.len)?;
         Ok(self.advance(bytes.len() as u64))
     }
 
     /// Reads a record, and verifies its checksums.
-    pub(crate) fn read(&self, location: Location) -> Result<Record> {
+    ///
+    /// # Errors
+    /// [`KvsError::Corrupt`]; I/O errors.
+    pub fn read(&self, location: Location) -> Result<Record> {
         let bytes = self.read_bytes(location.offset, location.len)?;
         Record::decode(&bytes, location.offset).ok_or_else(|| self.corrupt(location.offset))
     }

@@ -1,18 +1,15 @@
 //! The keydir, and the operations that maintain it: writes, recovery and compaction.
 
 use std::collections::{BTreeMap, HashMap};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use storage::file::{DirLock, FileSystem, RealFs};
 use storage::{EngineKind, Identity, Owner, SyncPolicy};
 
 use crate::record::Record;
-use crate::segment::{Location, Segment};
+use crate::segment::{Location, MERGE_FILE, Segment};
 use crate::{KvsError, Result};
-
-/// The name of a compaction's output until it is complete and durable.
-const MERGE_FILE: &str = "bitcask-merge.tmp";
 
 /// A smaller amount of garbage is not worth the fsyncs of a compaction, unless it fills a segment.
 const MIN_GARBAGE_BYTES: u64 = 1 << 20;
@@ -52,6 +49,13 @@ impl Options {
     #[must_use]
     pub fn with_sync(self, sync: SyncPolicy) -> Self {
         Self { sync, ..self }
+    }
+
+    /// Returns true once half of the log is garbage. A compaction then copies at most one byte for
+    /// each byte that it frees, so write amplification is at most 2, as is space amplification
+    /// between compactions.
+    pub fn is_compaction_due(&self, live_bytes: u64, garbage_bytes: u64) -> bool {
+        garbage_bytes >= live_bytes && garbage_bytes >= MIN_GARBAGE_BYTES.min(self.segment_bytes)
     }
 }
 
@@ -145,12 +149,22 @@ impl KvStore {
         self.poison_on_error(|store| Ok(store.active().file.sync_data()?))
     }
 
+    /// Takes the store apart. Milestone 4 builds its concurrent store from the parts.
+    pub fn into_parts(self) -> Parts {
+        Parts {
+            segments: self.segments,
+            keydir: self.keydir,
+            lock: self._lock,
+        }
+    }
+
     /// Rebuilds the keydir by replaying the log, in which later records override earlier ones.
     fn recover(&mut self) -> Result<()> {
         let files = Arc::clone(&self.options.files);
         let ids = Segment::list(&*files, &self.directory)?;
         let (Some(&oldest_id), Some(&active_id)) = (ids.first(), ids.last()) else {
-            return self.create();
+            check_owner(&*files, &self.directory)?;
+            return self.start_segment();
         };
 
         // IDs have no gaps, so a lost segment is an error instead of a silent loss of writes.
@@ -187,16 +201,6 @@ impl KvStore {
         Ok(files.sync_dir(&self.directory)?)
     }
 
-    /// Starts an empty log, unless that would hide another engine's data from the user.
-    fn create(&mut self) -> Result<()> {
-        let identity = Identity::read(&*self.options.files, &self.directory)?;
-        match identity.map(|identity| identity.owner) {
-            None => self.start_segment(),
-            Some(Owner::Engine(EngineKind::Kvs)) => Err(KvsError::OtherFormat),
-            Some(owner) => Err(KvsError::OtherOwner(owner)),
-        }
-    }
-
     fn write(&mut self, record: Record) -> Result<()> {
         if self.active().len >= self.options.segment_bytes {
             // Recovery tolerates a torn write only in the active segment.
@@ -230,13 +234,10 @@ impl KvStore {
         self.live_bytes -= replaced.map_or(0, |old| old.len);
     }
 
-    /// Returns true once half of the log is garbage. A compaction then copies at most one byte for
-    /// each byte that it frees, so write amplification is at most 2, as is space amplification
-    /// between compactions.
     fn is_compaction_due(&self) -> bool {
         let log_bytes: u64 = self.segments.values().map(|segment| segment.len).sum();
         let garbage = log_bytes - self.live_bytes;
-        garbage >= self.live_bytes && garbage >= MIN_GARBAGE_BYTES.min(self.options.segment_bytes)
+        self.options.is_compaction_due(self.live_bytes, garbage)
     }
 
     /// Copies the live records to new segments at the end of the log, and deletes the old segments.
@@ -329,5 +330,27 @@ impl KvStore {
             return Err(storage::Error::Poisoned { cause }.into());
         }
         change(self).inspect_err(|error| self.poisoned_by = Some(error.to_string()))
+    }
+}
+
+/// The result of [`KvStore::into_parts`].
+pub struct Parts {
+    /// The log, by segment ID. It has at least one segment.
+    pub segments: BTreeMap<u64, Segment>,
+    /// The location of each live key's newest record.
+    pub keydir: HashMap<Vec<u8>, Location>,
+    /// The lock of the directory.
+    pub lock: Box<dyn DirLock>,
+}
+
+/// Checks that a log in `directory` would not hide another engine's data from the user.
+///
+/// # Errors
+/// [`KvsError::OtherFormat`], [`KvsError::OtherOwner`]; I/O errors.
+pub fn check_owner(files: &dyn FileSystem, directory: &Path) -> Result<()> {
+    match Identity::read(files, directory)?.map(|identity| identity.owner) {
+        None | Some(Owner::Bitcask) => Ok(()),
+        Some(Owner::Engine(EngineKind::Kvs)) => Err(KvsError::OtherFormat),
+        Some(owner) => Err(KvsError::OtherOwner(owner)),
     }
 }

@@ -9,12 +9,11 @@ use std::thread;
 use std::time::Duration;
 
 use criterion::{BenchmarkId, Criterion, SamplingMode, Throughput};
+use project_2::Options;
 use project_3::KvsClient;
-use project_4::engine::Store;
 use project_4::thread_pool::{NaiveThreadPool, RayonThreadPool, SharedQueueThreadPool};
-use project_4::{KvsEngine, Server, ThreadPool};
-use storage::kvs::{LogEngine, Options};
-use storage::{SledEngine, SyncPolicy};
+use project_4::{KvStore, KvsEngine, Server, SledKvsEngine, ThreadPool};
+use storage::SyncPolicy;
 
 const CLIENTS: usize = 8;
 const REQUESTS_EACH: usize = 64;
@@ -33,8 +32,8 @@ fn main() {
 fn bench_pools(criterion: &mut Criterion) {
     let [kvs_dir, sled_dir] = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let options = Options::default().with_sync(SyncPolicy::Never);
-    let kvs = Store::new(LogEngine::open(kvs_dir.path(), options).unwrap());
-    let sled = Store::new(SledEngine::open(sled_dir.path(), SyncPolicy::Never).unwrap());
+    let kvs = KvStore::open_with(kvs_dir.path(), options).unwrap();
+    let sled = SledKvsEngine::open_with(sled_dir.path(), SyncPolicy::Never).unwrap();
 
     // The naive pool has one thread for each connection.
     bench_pool::<NaiveThreadPool>(criterion, "naive/kvs", &kvs, CLIENTS as u32);

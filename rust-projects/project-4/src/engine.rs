@@ -5,8 +5,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use storage::kvs::{LogEngine, Options};
-use storage::{Engine, SledEngine, SyncPolicy, strings};
+use storage::{SledEngine, SyncPolicy, strings};
 
 use crate::Result;
 
@@ -15,15 +14,13 @@ pub trait KvsEngine: Clone + Send + 'static {
     /// Sets `key` to `value` and replaces an earlier value.
     ///
     /// # Errors
-    /// [`KvsError::Store`](crate::KvsError::Store) if the key or value is too long, or the disk
-    /// fails or is full.
+    /// The key or value is too long, or the disk fails or is full.
     fn set(&self, key: String, value: String) -> Result<()>;
 
     /// Returns the value of `key`.
     ///
     /// # Errors
-    /// [`KvsError::Store`](crate::KvsError::Store) if reading fails, or another program wrote a
-    /// value that is not text.
+    /// Reading fails, or another program wrote a value that is not text.
     fn get(&self, key: String) -> Result<Option<String>>;
 
     /// Removes `key`.
@@ -34,64 +31,23 @@ pub trait KvsEngine: Clone + Send + 'static {
     fn remove(&self, key: String) -> Result<()>;
 }
 
-/// A store of strings over an engine of bytes.
-pub struct Store<E> {
-    shared: Arc<Shared<E>>,
-}
-
-/// A store in the project's log-structured engine.
-pub type KvStore = Store<LogEngine>;
-
 /// A store in the engine of the `sled` library.
-pub type SledKvsEngine = Store<SledEngine>;
+#[derive(Clone)]
+pub struct SledKvsEngine {
+    shared: Arc<Shared>,
+}
 
 /// Number of locks for removals. It is large enough that removals of different keys rarely wait for
 /// each other: each removal holds its lock until the change is on the disk.
 const STRIPES: usize = 64;
 
-struct Shared<E> {
-    engine: E,
+struct Shared {
+    engine: SledEngine,
     hasher: RandomState,
     /// A removal holds one of these locks, chosen by the key, while it looks for the key and
     /// deletes it. Without them, two threads could both remove the same key successfully.
     /// Setting and getting are single operations of the engine and need no lock.
     removal_locks: [Mutex<()>; STRIPES],
-}
-
-impl<E> Clone for Store<E> {
-    fn clone(&self) -> Self {
-        Self {
-            shared: Arc::clone(&self.shared),
-        }
-    }
-}
-
-impl<E: Engine> Store<E> {
-    /// Creates a store of strings over `engine`.
-    pub fn new(engine: E) -> Self {
-        let shared = Shared {
-            engine,
-            hasher: RandomState::new(),
-            removal_locks: [const { Mutex::new(()) }; STRIPES],
-        };
-        Self {
-            shared: Arc::new(shared),
-        }
-    }
-}
-
-impl KvStore {
-    /// Opens the store in `directory`, and creates the directory if it does not exist. A write that
-    /// returned is on the disk.
-    ///
-    /// # Errors
-    /// The directory is in use, belongs to another engine or to `kvs-server`, or is corrupt; I/O
-    /// errors.
-    pub fn open(directory: impl AsRef<Path>) -> Result<Self> {
-        let engine = LogEngine::open(directory.as_ref(), Options::default())?;
-        strings::check_format(&engine)?;
-        Ok(Self::new(engine))
-    }
 }
 
 impl SledKvsEngine {
@@ -102,19 +58,33 @@ impl SledKvsEngine {
     /// The directory is in use, belongs to another engine or to `kvs-server`, or is corrupt; I/O
     /// errors.
     pub fn open(directory: impl AsRef<Path>) -> Result<Self> {
-        let engine = SledEngine::open(directory.as_ref(), SyncPolicy::Always)?;
+        Self::open_with(directory, SyncPolicy::Always)
+    }
+
+    /// Like [`Self::open`], with another sync policy.
+    ///
+    /// # Errors
+    /// As [`Self::open`].
+    pub fn open_with(directory: impl AsRef<Path>, sync: SyncPolicy) -> Result<Self> {
+        let engine = SledEngine::open(directory.as_ref(), sync)?;
         strings::check_format(&engine)?;
-        Ok(Self::new(engine))
+
+        let shared = Arc::new(Shared {
+            engine,
+            hasher: RandomState::new(),
+            removal_locks: [const { Mutex::new(()) }; STRIPES],
+        });
+        Ok(Self { shared })
     }
 }
 
-impl<E: Engine> KvsEngine for Store<E> {
+impl KvsEngine for SledKvsEngine {
     fn set(&self, key: String, value: String) -> Result<()> {
-        strings::set(&self.shared.engine, &key, &value)
+        Ok(strings::set(&self.shared.engine, &key, &value)?)
     }
 
     fn get(&self, key: String) -> Result<Option<String>> {
-        strings::get(&self.shared.engine, &key)
+        Ok(strings::get(&self.shared.engine, &key)?)
     }
 
     fn remove(&self, key: String) -> Result<()> {
@@ -122,6 +92,6 @@ impl<E: Engine> KvsEngine for Store<E> {
         let lock = self.shared.removal_locks[stripe].lock();
         // Ignore poisoning: the lock protects no data that a panic could leave inconsistent.
         let _guard = lock.unwrap_or_else(PoisonError::into_inner);
-        strings::remove(&self.shared.engine, &key)
+        Ok(strings::remove(&self.shared.engine, &key)?)
     }
 }

@@ -3,16 +3,17 @@
 //!
 //! # What it is
 //!
-//! The trait [`KvsEngine`], whose methods take `&self` and whose clones share one store; the trait
-//! [`ThreadPool`] with three [implementations](thread_pool); and [`Server`], which passes each
-//! connection to a pool. The program is `kvs-server-4`.
+//! The trait [`KvsEngine`], whose methods take `&self` and whose clones share one store, with the
+//! implementations [`KvStore`] and [`SledKvsEngine`]; the trait [`ThreadPool`] with three
+//! [implementations](thread_pool); and [`Server`], which passes each connection to a pool. The
+//! program is `kvs-server-4`.
 //!
 //! # What it guarantees
 //!
-//! An acknowledged write is durable, and no input crashes the server. Readers take no lock and
-//! never wait for writers or compaction. Concurrent writers share one fdatasync (*group commit*). A
-//! request that panics ends only its own connection. If several clients remove the same key at the
-//! same time, exactly one of them succeeds.
+//! An acknowledged write is durable, and no input crashes the server. The readers of [`KvStore`]
+//! take no lock and never wait for writers or compaction, which has its own thread. A request that
+//! panics ends only its own connection. If several clients remove the same key at the same time,
+//! exactly one of them succeeds.
 //!
 //! # Limits
 //!
@@ -20,6 +21,10 @@
 //! threads, the fifth client waits until one of the first four closes its connection or has been
 //! idle for [`server::IDLE_TIMEOUT`]. Milestone 5 removes this limit. There is no password, so the
 //! server listens on loopback only.
+//!
+//! Each write to [`KvStore`] has its own fdatasync; milestone 5 adds *group commit*. Compaction
+//! needs free space for a copy of the live data, and after a failed write the store is read-only
+//! until it is reopened.
 //!
 //! # How it works
 //!
@@ -30,15 +35,13 @@
 //! ```
 
 pub mod engine;
+mod error;
 pub mod server;
+pub mod store;
 pub mod thread_pool;
 
-pub use engine::{KvStore, KvsEngine, SledKvsEngine};
+pub use engine::{KvsEngine, SledKvsEngine};
+pub use error::{KvsError, Result};
 pub use server::{Server, StopHandle};
+pub use store::KvStore;
 pub use thread_pool::ThreadPool;
-
-/// Errors of a store.
-pub use storage::strings::Error as KvsError;
-
-/// The result of an operation on a store.
-pub type Result<T> = std::result::Result<T, KvsError>;

@@ -104,7 +104,7 @@ pub enum Error {
     /// The directory contains data that does not belong to a storage engine. Choose another
     /// directory.
     #[error(
-        "{dir} contains data of {found}, which is not a storage engine: pass another directory"
+        "{dir} contains data of {found}, which this program cannot open: pass another directory"
     )]
     NoEngine {
         /// The data directory.

@@ -115,11 +115,11 @@ impl Identity {
     pub fn claim(self, files: &dyn FileSystem, dir: &Path) -> Result<()> {
         let supported = match self.owner {
             Owner::Engine(_) => self.format.max(UPGRADED_FORMAT),
-            Owner::RaftLog => self.format,
+            Owner::RaftLog | Owner::Bitcask => self.format,
         };
         let older = match self.owner {
             Owner::Engine(_) => OLDER_FORMATS,
-            Owner::RaftLog => 1..self.format,
+            Owner::RaftLog | Owner::Bitcask => 1..self.format,
         };
 
         match Self::read(files, dir)? {
@@ -178,7 +178,7 @@ impl Identity {
             (Owner::Engine(wanted), Owner::Engine(found)) => {
                 Error::WrongEngine { dir, found, wanted }
             }
-            (Owner::Engine(_), found) => Error::NoEngine { dir, found },
+            (Owner::Engine(_) | Owner::Bitcask, found) => Error::NoEngine { dir, found },
             (Owner::RaftLog, found) => Error::NotRaftLog { dir, found },
         }
     }

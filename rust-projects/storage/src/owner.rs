@@ -60,6 +60,8 @@ pub enum Owner {
     Engine(EngineKind),
     /// The Raft log.
     RaftLog,
+    /// The small Bitcask of milestone 4.
+    Bitcask,
 }
 
 impl Owner {
@@ -68,13 +70,14 @@ impl Owner {
         match self {
             Self::Engine(engine) => engine.name(),
             Self::RaftLog => "raft-log",
+            Self::Bitcask => "bitcask",
         }
     }
 
     pub(crate) fn named(name: &str) -> Option<Self> {
         let engines = EngineKind::ALL.into_iter().map(Self::Engine);
         engines
-            .chain([Self::RaftLog])
+            .chain([Self::RaftLog, Self::Bitcask])
             .find(|owner| owner.name() == name)
     }
 }
@@ -84,6 +87,7 @@ impl fmt::Display for Owner {
         match self {
             Self::Engine(engine) => write!(f, "engine `{engine}`"),
             Self::RaftLog => f.write_str("the Raft log"),
+            Self::Bitcask => f.write_str("the Bitcask of kvs-server-4"),
         }
     }
 }

@@ -28,9 +28,6 @@ pub enum Error {
         /// The key whose value is not text.
         key: String,
     },
-    /// A server's thread pool could not start. The Talent Plan has one error type for both.
-    #[error("{0}")]
-    ThreadPool(String),
 }
 
 /// Checks that all keys in `reader` belong to this module. Call it before the first write.

@@ -13,7 +13,7 @@ use project_4::thread_pool::{
 };
 use project_4::{KvStore, KvsEngine, KvsError, Server, SledKvsEngine};
 use storage::file::RealFs;
-use storage::{EngineKind, Identity};
+use storage::{EngineKind, Identity, Owner};
 use tracing::info;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::prelude::*;
@@ -78,7 +78,7 @@ fn main() -> ExitCode {
 /// Opens the store in the current directory, and serves it.
 fn run(arguments: &Arguments) -> Result<(), Error> {
     let directory = Path::new(".");
-    let kind = Identity::choose(&RealFs, directory, arguments.engine).map_err(KvsError::from)?;
+    let kind = choose_engine(directory, arguments.engine).map_err(KvsError::from)?;
 
     match kind {
         EngineKind::Kvs => serve_with_chosen_pool(KvStore::open(directory)?, kind, arguments),
@@ -86,6 +86,22 @@ fn run(arguments: &Arguments) -> Result<(), Error> {
             serve_with_chosen_pool(SledKvsEngine::open(directory)?, kind, arguments)
         }
         EngineKind::Fjall | EngineKind::Memory | EngineKind::Tikv => Err(Error::OtherEngine(kind)),
+    }
+}
+
+/// Works like [`Identity::choose`], except that the name `kvs` stands for the small Bitcask.
+fn choose_engine(directory: &Path, wanted: Option<EngineKind>) -> storage::Result<EngineKind> {
+    let owner = Identity::read(&RealFs, directory)?.map(|identity| identity.owner);
+    match (owner, wanted) {
+        // `KvStore::open` explains which program can open a directory of the full engine.
+        (Some(Owner::Engine(EngineKind::Kvs)), _)
+        | (Some(Owner::Bitcask), None | Some(EngineKind::Kvs)) => Ok(EngineKind::Kvs),
+        (Some(Owner::Bitcask), Some(wanted)) => Err(storage::Error::WrongEngine {
+            dir: directory.to_owned(),
+            found: EngineKind::Kvs,
+            wanted,
+        }),
+        _ => Identity::choose(&RealFs, directory, wanted),
     }
 }
 

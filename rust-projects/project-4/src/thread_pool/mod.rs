@@ -40,22 +40,6 @@ pub enum PoolError {
     Rayon(#[from] ::rayon::ThreadPoolBuildError),
 }
 
-/// Lets `?` work in functions that return the crate's `Result`, as the Talent Plan's tests do.
-///
-/// ```
-/// use project_4::thread_pool::{SharedQueueThreadPool, ThreadPool};
-///
-/// fn start(threads: u32) -> project_4::Result<SharedQueueThreadPool> {
-///     Ok(SharedQueueThreadPool::new(threads)?)
-/// }
-/// assert!(start(0).is_err());
-/// ```
-impl From<PoolError> for crate::KvsError {
-    fn from(error: PoolError) -> Self {
-        Self::ThreadPool(error.to_string())
-    }
-}
-
 /// A pool of threads that run jobs.
 pub trait ThreadPool: Sized + Send + 'static {
     /// Creates a pool of `threads` threads.

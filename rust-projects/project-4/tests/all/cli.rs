@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
+use project_3::KvsEngine;
 use resp::{Client, Reply};
 use stages::run::{Tier, assert_passes};
 use test_support::Server;
@@ -57,6 +58,34 @@ fn exit_code_and_message_explain_why_the_server_cannot_start() {
         assert_eq!(output.status.code(), Some(code), "{arguments:?}");
         assert!(stderr.contains(named), "{arguments:?}: {stderr}");
     }
+}
+
+/// Release 0.4.0 of this server used the same format as milestone 3.
+#[test]
+fn directory_of_the_full_engine_is_refused_and_stays_intact() {
+    let directory = tempfile::tempdir().unwrap();
+    let open = || project_3::KvStore::open(directory.path()).unwrap();
+    open().set("a".into(), "1".into()).unwrap();
+
+    for arguments in [&[][..], &["--engine", "kvs"], &["--engine", "sled"]] {
+        let output = command(directory.path(), arguments).output().unwrap();
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(stderr.contains("kvs-server-3"), "{arguments:?}: {stderr}");
+    }
+    assert_eq!(open().get("a".into()).unwrap().unwrap(), "1");
+}
+
+#[test]
+fn other_engines_refuse_a_directory_of_this_server() {
+    let directory = tempfile::tempdir().unwrap();
+    drop(Server::start(command(directory.path(), &[])));
+
+    let output = command(directory.path(), &["--engine", "sled"]).output();
+    let stderr = String::from_utf8(output.unwrap().stderr).unwrap();
+    assert!(stderr.contains("--engine kvs"), "{stderr}");
+
+    let error = project_3::KvStore::open(directory.path()).err().unwrap();
+    assert!(error.to_string().contains("kvs-server-4"), "{error}");
 }
 
 #[test]

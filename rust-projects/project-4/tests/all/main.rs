@@ -5,4 +5,5 @@
 mod cli;
 mod engines;
 mod server;
+mod store;
 mod thread_pools;
