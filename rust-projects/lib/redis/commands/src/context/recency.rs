@@ -10,7 +10,7 @@
 //! Time is logical: the clock advances with the number of uses, so it suits a cache of any speed.
 //! When it runs out, all times are halved, which keeps their order.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::hash::{DefaultHasher, Hasher};
 use std::sync::Arc;
 
@@ -58,6 +58,9 @@ impl Scope {
     }
 }
 
+/// The last use of a key when it was sampled, and its entry in the column of the scope.
+type Candidate = (Option<u16>, Bytes);
+
 /// The LRU table: the keys in a scope that were used since the server started.
 #[derive(Debug)]
 pub(crate) struct Recency {
@@ -73,6 +76,9 @@ pub(crate) struct Recency {
     pub(crate) has_grown: bool,
     now: u16,
     uses_until_tick: usize,
+    /// The rest of the last sample, the oldest key first. A small cache evicts one key at a time,
+    /// which is not worth a new sample.
+    candidates: VecDeque<Candidate>,
     random_numbers: u64,
     /// `None` until the first [`Recency::take_reads`], which only a cluster calls.
     reads: Option<Reads>,
@@ -90,6 +96,7 @@ impl Recency {
             has_grown: false,
             now: 0,
             uses_until_tick: 0,
+            candidates: VecDeque::new(),
             random_numbers: 0,
             reads: None,
         }
@@ -245,33 +252,43 @@ impl Recency {
         &'a mut self,
         reader: &'a dyn Reader,
     ) -> impl Iterator<Item = Result<Bytes>> {
-        let mut taken = HashSet::new();
-        let mut oldest_last = Vec::new();
-
-        std::iter::from_fn(move || {
-            if oldest_last.is_empty() {
-                match self.oldest_of_sample(reader, &taken) {
-                    Ok(keys) => oldest_last.extend(keys.into_iter().rev()),
-                    Err(error) => return Some(Err(error)),
-                }
-            }
-
-            let victim = oldest_last.pop()?;
-            taken.insert(victim.clone());
-            Some(Ok(victim))
-        })
+        let mut seen = HashSet::new();
+        std::iter::from_fn(move || self.next_victim(reader, &mut seen).transpose())
     }
 
-    /// Samples the keys that are not `taken`, and returns the oldest ones in order.
+    fn next_victim(
+        &mut self,
+        reader: &dyn Reader,
+        seen: &mut HashSet<Bytes>,
+    ) -> Result<Option<Bytes>> {
+        loop {
+            if self.candidates.is_empty() {
+                self.candidates = self.oldest_of_sample(reader, seen)?.into();
+            }
+            let Some((last_use, key)) = self.candidates.pop_front() else {
+                return Ok(None);
+            };
+
+            // The sample may be from an earlier eviction.
+            if last_use == self.last_use(&key) {
+                seen.insert(key.clone());
+                if reader.contains(&key)? {
+                    return Ok(Some(key));
+                }
+            }
+        }
+    }
+
+    /// Samples the keys that were not `seen`, and returns the oldest ones in order.
     fn oldest_of_sample(
         &mut self,
         reader: &dyn Reader,
-        taken: &HashSet<Bytes>,
-    ) -> Result<Vec<Bytes>> {
+        seen: &HashSet<Bytes>,
+    ) -> Result<Vec<Candidate>> {
         let runs = Runs::of(reader, self.scope.column())?;
 
         // If few keys are left, a sample might contain only new ones. Then read them all.
-        let is_complete = runs.len() <= SAMPLE_RUNS + 2 * taken.len() / RUN_KEYS;
+        let is_complete = runs.len() <= SAMPLE_RUNS + 2 * seen.len() / RUN_KEYS;
         let strata = if is_complete { runs.len() } else { SAMPLE_RUNS };
 
         // Neighbours often have a similar age, for example if their names contain a counter. So
@@ -283,12 +300,14 @@ impl Recency {
             sample.extend(runs.read(start + self.random_below(end - start))?);
         }
 
-        sample.retain(|key| !taken.contains(key));
-        sample.sort_by_cached_key(|key| self.last_use(key));
-        if !is_complete {
-            sample.truncate(sample.len().div_ceil(KEYS_PER_VICTIM));
-        }
-        Ok(sample)
+        let unseen = sample.into_iter().filter(|key| !seen.contains(key));
+        let mut oldest = Vec::from_iter(unseen.map(|key| (self.last_use(&key), key)));
+        oldest.sort_by_key(|&(last_use, _)| last_use);
+
+        // A complete sample is in exact order, so only its memory limits how much of it to keep.
+        let spare = if is_complete { seen.len() } else { 0 };
+        oldest.truncate(oldest.len().div_ceil(KEYS_PER_VICTIM) + spare);
+        Ok(oldest)
     }
 
     fn random_below(&mut self, limit: usize) -> usize {

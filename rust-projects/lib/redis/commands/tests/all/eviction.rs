@@ -344,6 +344,18 @@ fn sampled_lru_prefers_keys_that_are_unused_since_the_start() {
 }
 
 #[test]
+fn sampled_key_is_spared_if_it_is_used_before_its_turn() {
+    let store = &mut Store::new();
+    for number in 10..50 {
+        store.call(&format!("SET {number} 1"));
+    }
+    limit_to_present_size(store, Policy::AllKeysLru);
+
+    run(store, "SET 50 1, GET 11, DEL 12, SET 51 1, SET 52 1");
+    assert_eq!(run(store, "KEYS 1[0-4]"), keys("11 14"));
+}
+
+#[test]
 fn value_that_displaces_nearly_all_keys_stays() {
     let store = &mut full_cache(Policy::AllKeysLru);
     let bytes = commands::keyspace::used_bytes(&store.data).unwrap();
