@@ -206,7 +206,7 @@ fn a_silent_connection_is_closed_after_the_idle_timeout() {
 
 #[test]
 fn server_evicts_unused_keys_above_the_memory_limit() {
-    let (server, _dir) = on_disk(&["--max-memory=100kb", "--max-memory-policy=allkeys-lru"]);
+    let (server, _dir) = on_disk(&["--max-memory=8kb", "--max-memory-policy=allkeys-lru"]);
     let mut watcher = server.raw();
     watcher.ask(b"MSET hot 1 cold 1\r\nWATCH cold\r\n", b"+OK\r\n+OK\r\n");
     let pipeline: String = (0..500)
@@ -215,8 +215,8 @@ fn server_evicts_unused_keys_above_the_memory_limit() {
     server
         .raw()
         .ask(pipeline.as_bytes(), &b"+OK\r\n:1\r\n".repeat(500));
-    // Each of these keys occupies about 150 bytes, and the keys get three fifths of the budget.
-    assert!((380..=440).contains(&server.keys()), "{}", server.keys());
+    // Each of these keys occupies about 25 bytes, and the keys get three fifths of the budget.
+    assert!((150..=250).contains(&server.keys()), "{}", server.keys());
     assert_eq!(server.info("evicted_keys") + server.keys() as u64, 502);
     watcher.ask(b"MULTI\r\nEXEC\r\n", b"+OK\r\n*-1\r\n");
 }
