@@ -15,13 +15,17 @@ use super::clearing::{self, Clearing};
 use super::format::{
     CHECK_LEN, Change, FRAME_LEN, FrameKind, FrameWriter, Record, put_len, tombstone_len,
 };
-use super::index::Version;
+use super::index::{GROUP, Version};
 use super::invariant::invariant;
 use super::pending::{LogTask, PendingFrame};
 use super::reserve::Purpose;
 use super::shared::{EngineInner, RangeDeletion, Writer};
 use crate::overlay::RangeSet;
 use crate::{Batch, Direction, KeyRange, Limits, Op, Result, Seq};
+
+/// Number of keys from which the index is too large for the processor's cache, so that a batch
+/// gains by loading several leaves at once.
+const MIN_WARMED_KEYS: u64 = 500_000;
 
 /// The changes of one write.
 #[derive(Debug, Clone, Copy)]
@@ -210,7 +214,13 @@ impl ApplyStep<'_> {
     fn batch(&mut self, batch: &Batch) {
         let ops = batch.ops();
         let mut skipped = removed_later(ops);
+        let is_large = self.shared.counters.keys.load(Ordering::Relaxed) >= MIN_WARMED_KEYS;
         for (at, op) in ops.iter().enumerate() {
+            // A short batch has few keys, which its command has probably just read.
+            if is_large && ops.len() >= 2 * GROUP && at.is_multiple_of(GROUP) {
+                self.shared.index.warm(ops[at..].iter().filter_map(key_of));
+            }
+
             // Do not write a change that a later range deletion of the same batch removes. So if a
             // put and a range deletion of its key have the same sequence number, the
             // put is always the later change, even after compaction has changed the
@@ -335,6 +345,14 @@ impl ApplyStep<'_> {
         self.writer
             .columns
             .change(key, old_len, version.value_len());
+    }
+}
+
+/// Returns the key that `op` writes, unless it deletes a range.
+fn key_of(op: &Op) -> Option<&[u8]> {
+    match op {
+        Op::Put { key, .. } | Op::Delete { key } => Some(key),
+        Op::DeleteRange { .. } => None,
     }
 }
 

@@ -24,6 +24,11 @@ impl<T: Copy> KeyList<T> {
         self.entries.push((self.bytes.len(), value));
     }
 
+    pub(super) fn clear(&mut self) {
+        self.bytes.clear();
+        self.entries.clear();
+    }
+
     pub(super) fn len(&self) -> usize {
         self.entries.len()
     }

@@ -38,7 +38,7 @@
 //! | `verify`, `inspect`, `walk`, `repair` | finding damage and salvaging what is intact |
 //! | `maintenance`, `compaction`, `output`, `scrub`, `checkpoint`, `loader` | background work and copies |
 //! | `recovery`, `hint_stream`, `sweep`, `segment_list` | which data is valid after a crash |
-//! | `write`, `apply`, `read`, `clearing`, `pressure` | the write path and the read path |
+//! | `write`, `apply`, `read`, `prefetch`, `clearing`, `pressure` | the write path and the read path |
 //! | `shared` | the state of an open engine |
 //! | `cache`, `eviction`, `pending`, `snapshot`, `signal`, `plan` | the parts of this state |
 //! | `segment`, `block`, `hint`, `reserve` | files |
@@ -65,6 +65,7 @@ mod options;
 mod output;
 mod pending;
 mod plan;
+mod prefetch;
 mod pressure;
 mod read;
 mod read_ahead;

@@ -1,26 +1,27 @@
 //! The read path: from a key to its version, and from there to its value.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 
 use super::cache::{self, Allowance};
 use super::format::put_len;
-use super::index::{GROUP, Scan, ScanItem, Version, Visibility};
+use super::index::{Scan, ScanItem, Version, Visibility};
 use super::read_ahead::FullScan;
 use super::segment::{Segment, segment_path};
 use super::shared::EngineInner;
 use crate::{Direction, Entries, Error, KeyRange, Keys, Reader, Result, Seq, Usage};
 
-/// Number of keys from which prefetching saves more time than it takes. A smaller index stays in
-/// the processor's cache.
-const PREFETCH_FROM_KEYS: u64 = 10_000;
-
 impl EngineInner {
     /// Returns the newest value of `key` at the position that `at` returns.
     pub(super) fn get(&self, key: &[u8], at: impl Fn() -> Seq) -> Result<Option<Bytes>> {
         self.signal.count_read();
+
+        if let Some(version) = self.prefetched(key, at())
+            && let Some(value) = self.cached_value(key, &version)
+        {
+            return Ok(Some(value));
+        }
 
         let mut missed = None;
         while let Some(version) = self.version(key, &at) {
@@ -174,16 +175,8 @@ impl Reader for View {
         Ok(self.shared.version(key, || self.at()).is_some())
     }
 
-    /// A point read waits for memory in the index, and for the cached value. For a group of keys,
-    /// these waits overlap.
     fn prefetch(&self, keys: &[&[u8]]) {
-        if self.shared.counters.keys.load(Ordering::Relaxed) < PREFETCH_FROM_KEYS {
-            return;
-        }
-        for keys in keys.chunks(GROUP).filter(|keys| keys.len() > 1) {
-            let versions = self.shared.index.get_group(keys.iter().copied());
-            cache::warm(&self.shared.segments, versions);
-        }
+        self.shared.prefetch(keys, self.at());
     }
 
     fn value_len(&self, key: &[u8]) -> Result<Option<usize>> {
