@@ -397,6 +397,7 @@ impl EngineInner {
             .limit_open_files(&segment, &self.options.files);
 
         self.change_in_slices(&plan.moves, |writer, key, Move { from, to }| {
+            let to = from.moved_to(segment.id(), to);
             let is_newest = self.index.relocate(&mut writer.census, key, from, to);
             if is_newest {
                 let len = version_len(key.len(), from.value_len());
@@ -574,7 +575,7 @@ impl CopyStep<'_, '_> {
             }
             Change::DeleteRange { .. } => match self.ranges.get(&offset) {
                 Some(&id) => {
-                    let (_, to) = self.push(placed)?;
+                    let to = self.push(placed)?;
                     self.plan.range_moves.push(RangeMove { id, to });
                     Ok(())
                 }
@@ -601,20 +602,18 @@ impl CopyStep<'_, '_> {
     }
 
     fn copy(&mut self, placed: &PlacedRecord<'_>, key: &[u8], from: Version) -> Result<()> {
-        let (segment, offset) = self.push(placed)?;
-        let to = from.moved_to(segment, offset);
+        let to = self.push(placed)?;
         self.plan.moves.push(key, Move { from, to });
         Ok(())
     }
 
-    /// Appends a record to the output segment. Returns the segment's id, and the offset of the
-    /// value in the segment.
-    fn push(&mut self, placed: &PlacedRecord<'_>) -> Result<(u32, u32)> {
+    /// Appends a record to the output segment. Returns the offset of the value in the segment.
+    fn push(&mut self, placed: &PlacedRecord<'_>) -> Result<u32> {
         let output = match self.output {
             Some(output) => output,
             None => self.output.insert(self.shared.begin_output(self.victims)?),
         };
-        Ok((output.header.id, output.push(&placed.record)?))
+        output.push(&placed.record)
     }
 }
 

@@ -26,6 +26,9 @@ const HEAD_LEN: usize = 8 + 4 + 8 + 8 + 4 + 4 + 8;
 
 /// Length in bytes that the fields of a record, without its key, rarely exceed.
 const USUAL_FIELDS_LEN: usize = 16;
+/// Sorting compares whole keys if there are this few, or if they share this many bytes.
+const MAX_COMPARED_KEYS: usize = 4;
+const MAX_RADIX_DEPTH: usize = 64;
 
 const PUT: u8 = 1;
 const TOMBSTONE: u8 = 2;
@@ -150,28 +153,33 @@ impl HintBuilder {
 }
 
 /// Sorts the records by key, sequence number and offset.
-///
-/// The comparison first uses the eight bytes that follow the common prefix of all keys, which are
-/// copied next to each index. They decide most comparisons without a look at the keys themselves.
 fn sorted(records: &KeyList<Version>) -> impl Iterator<Item = (&[u8], Version)> {
-    let first = records.iter().next().map_or(&[][..], |(key, _)| key);
-    let common = records.iter().fold(first.len(), |len, (key, _)| {
-        let alike = first[..len].iter().zip(key);
-        alike.take_while(|(a, b)| a == b).count()
-    });
-
-    let heads = records.iter().map(|(key, _)| head(&key[common..]));
-    let mut order = Vec::from_iter(heads.zip(0..records.len()));
-
-    let position = |at| {
-        let (key, version) = records.get(at);
-        (key, version.seq, version.offset)
-    };
-    order.sort_by(|&(a_head, a), &(b_head, b)| {
-        let by_position = || position(a).cmp(&position(b));
-        a_head.cmp(&b_head).then_with(by_position)
-    });
+    let mut order = Vec::from_iter((0..records.len()).map(|at| (0, at)));
+    sort_from(0, records, &mut order);
     order.into_iter().map(|(_, at)| records.get(at))
+}
+
+/// Sorts the indexes in `order`, whose keys agree in their first `depth` bytes.
+///
+/// It copies the next eight bytes of each key beside its index, and sorts by these. Only keys that
+/// agree in those too need another look (*MSD radix sort*).
+fn sort_from(depth: usize, records: &KeyList<Version>, order: &mut [(u64, usize)]) {
+    if order.len() <= MAX_COMPARED_KEYS || depth >= MAX_RADIX_DEPTH {
+        return order.sort_by_key(|&(_, at)| {
+            let (key, version) = records.get(at);
+            (key, version.seq, version.offset)
+        });
+    }
+
+    for (next_bytes, at) in &mut *order {
+        let (key, _) = records.get(*at);
+        *next_bytes = head(key.get(depth..).unwrap_or_default());
+    }
+    order.sort_by_key(|&(next_bytes, _)| next_bytes);
+
+    for alike in order.chunk_by_mut(|(one, _), (other, _)| one == other) {
+        sort_from(depth + size_of::<u64>(), records, alike);
+    }
 }
 
 /// The fields at the start of a hint file.

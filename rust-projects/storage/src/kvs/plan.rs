@@ -10,7 +10,8 @@ use super::segment::Segment;
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Move {
     pub(super) from: Version,
-    pub(super) to: Version,
+    /// Its offset in the output.
+    pub(super) to: u32,
 }
 
 /// A range deletion that compaction copies to another segment.
