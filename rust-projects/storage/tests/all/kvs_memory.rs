@@ -45,23 +45,27 @@ fn overwrite_in_one_batch(engine: &LogEngine, key_len: usize) {
     engine.write(&batch).unwrap();
 }
 
-fn occupied(engine: &LogEngine) -> u64 {
+/// Returns the memory that the budget counts for the keys.
+fn charged(engine: &LogEngine) -> u64 {
     engine.usage(b'k').unwrap().index_bytes
 }
 
 #[test]
-fn reloaded_index_allocates_what_its_keys_occupy() {
+fn index_allocates_no_more_than_its_keys_are_charged() {
     for key_len in [5, 24, 47, 231, 232, 300] {
         let disk = FaultFs::new();
         let pool = Arc::default();
         let engine = support::open_with(options(&disk, &pool)).unwrap();
         put_all(&engine, key_len, "value");
+        let percent = 100 * pool.used(Part::Index) / charged(&engine);
+        assert!((85..=103).contains(&percent), "{key_len}: {percent} %");
         engine.close().unwrap();
         assert_eq!(pool.used(Part::Index), 0);
 
+        // Packed leaves lack the spare room.
         let engine = support::open_with(options(&disk, &pool)).unwrap();
-        let percent = 100 * pool.used(Part::Index) / occupied(&engine);
-        assert!((95..=105).contains(&percent), "{key_len}: {percent} %");
+        let percent = 100 * pool.used(Part::Index) / charged(&engine);
+        assert!((83..=101).contains(&percent), "{key_len}: {percent} %");
     }
 }
 
@@ -73,7 +77,7 @@ fn index_returns_its_spare_room_at_the_ceiling() {
         put_all(&engine, key_len, "old");
         overwrite_in_one_batch(&engine, key_len);
 
-        let resident = occupied(&engine) / 100 * 108;
+        let resident = charged(&engine) / 100 * 90;
         assert!(pool.used(Part::Index) > resident, "{key_len}");
         pool.set_ceilings(Ceilings {
             total: u64::MAX,
@@ -98,10 +102,10 @@ fn old_versions_are_freed_far_below_the_ceiling_too() {
     let engine = support::open_with(options(&FaultFs::new(), &pool)).unwrap();
     put_all(&engine, 24, "old");
     overwrite_in_one_batch(&engine, 24);
-    assert!(pool.used(Part::Index) > occupied(&engine) * 2);
+    assert!(pool.used(Part::Index) > charged(&engine) * 2);
 
     engine.maintain().unwrap();
-    assert!(pool.used(Part::Index) < occupied(&engine) / 4 * 5);
+    assert!(pool.used(Part::Index) < charged(&engine));
 }
 
 #[test]
@@ -128,7 +132,7 @@ fn idle_engine_repacks_and_defragments_above_the_ceiling() {
     });
     engine.maintain().unwrap();
 
-    assert!(pool.used(Part::Index) <= occupied(&engine) / 100 * 105);
+    assert!(pool.used(Part::Index) <= charged(&engine) / 100 * 101);
     assert_eq!(first_key(), before);
     assert_ne!(first_key().as_ptr(), before.as_ptr());
     assert_eq!(snapshot.get(&key(7, 300)).unwrap().unwrap(), "old");
@@ -203,7 +207,7 @@ fn loader_builds_no_index_until_the_engine_is_opened() {
 
     let disk = disk.crash(storage::file::fault::CrashMode::LoseAll);
     let engine = support::open_with(options(&disk, &pool)).unwrap();
-    assert!((index_bytes * 3 / 4..=index_bytes).contains(&occupied(&engine)));
+    assert!((index_bytes * 3 / 4..=index_bytes).contains(&charged(&engine)));
     for number in 0..KEYS {
         assert_eq!(
             engine.get(&key(number, 24)).unwrap().unwrap(),

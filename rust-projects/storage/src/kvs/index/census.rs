@@ -5,6 +5,14 @@ use std::sync::Arc;
 use super::leaf::Leaf;
 use crate::pool::{MemoryPool, Part, Reservation};
 
+/// Returns the memory that `bytes` of packed leaves take once they have changed for a while. A leaf
+/// then leaves a part of its block unused, and so does the allocator in each page of blocks.
+/// Repacking and defragmentation can free most of that, but not for long.
+#[inline]
+pub(super) fn with_spare_room(bytes: u64) -> u64 {
+    bytes + bytes / 5
+}
+
 /// The memory of a part of the index, in bytes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(in crate::kvs) struct Size {
@@ -15,6 +23,8 @@ pub(in crate::kvs) struct Size {
     /// The memory that they would take without the deleted keys. Such a key stays in the index
     /// until compaction has removed all its values.
     pub(in crate::kvs) live: u64,
+    /// The part of `live` that long keys take in blocks of their own.
+    pub(super) long: u64,
 }
 
 impl Size {
@@ -30,6 +40,7 @@ impl Size {
         self.allocated = self.allocated + new.allocated - old.allocated;
         self.occupied = self.occupied + new.occupied - old.occupied;
         self.live = self.live + new.live - old.live;
+        self.long = self.long + new.long - old.long;
     }
 
     /// Returns the size of `bytes` that hold no keys.
@@ -46,6 +57,8 @@ impl Size {
 pub(super) struct Live {
     pub(super) keys: u64,
     pub(super) bytes: u64,
+    /// Their part of [`Size::long`].
+    pub(super) long_bytes: u64,
 }
 
 /// The writer's account of the memory of an index. Each change of the index borrows it mutably, so
@@ -72,15 +85,16 @@ impl Census {
         self.size
     }
 
-    /// Returns the memory of `keys` of the live keys in `column`, in bytes. They are fewer than the
-    /// index has while a [clearing](crate::kvs::clearing) is unfinished.
+    /// Returns the memory of `keys` of the live keys in `column`, in bytes, with their share of the
+    /// leaves' spare room. They are fewer than the index has while a [clearing](crate::kvs::clearing) is unfinished.
     #[inline]
     pub(in crate::kvs) fn bytes_of(&self, column: u8, keys: u64) -> u64 {
         let all = self.columns[usize::from(column)];
+        let bytes = with_spare_room(all.bytes - all.long_bytes) + all.long_bytes;
         if keys == all.keys {
-            return all.bytes;
+            return bytes;
         }
-        (u128::from(all.bytes) * u128::from(keys) / u128::from(all.keys)) as u64
+        (u128::from(bytes) * u128::from(keys) / u128::from(all.keys)) as u64
     }
 
     /// Counts a part of the index that has changed its size from `old` to `new`. The caller must
@@ -99,19 +113,16 @@ impl Census {
         let all = &mut self.columns[usize::from(column)];
         all.keys = all.keys + new.keys - old.keys;
         all.bytes = all.bytes + new.bytes - old.bytes;
+        all.long_bytes = all.long_bytes + new.long_bytes - old.long_bytes;
     }
 
     /// Adds the keys of `leaf` to their columns.
     pub(super) fn add_keys(&mut self, leaf: &Leaf) {
-        leaf.for_each_live(|column, bytes| {
-            self.recount(column, Live::default(), Live { keys: 1, bytes });
-        });
+        leaf.for_each_live(|column, key| self.recount(column, Live::default(), key));
     }
 
     /// Subtracts the keys of `leaf` from their columns.
     pub(super) fn subtract_keys(&mut self, leaf: &Leaf) {
-        leaf.for_each_live(|column, bytes| {
-            self.recount(column, Live { keys: 1, bytes }, Live::default());
-        });
+        leaf.for_each_live(|column, key| self.recount(column, key, Live::default()));
     }
 }

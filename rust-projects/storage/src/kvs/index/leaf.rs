@@ -21,7 +21,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::census::Size;
+use super::census::{Live, Size, with_spare_room};
 use super::head::common_prefix;
 use super::layout::{self, Layout, Newest};
 use super::version::{Positions, Version, Visibility};
@@ -44,12 +44,12 @@ pub(super) type Slots = u128;
 /// bytes. A key that shares a prefix with another one takes less.
 #[inline]
 pub(crate) fn entry_bytes(key_len: usize) -> u64 {
-    let key_bytes = if is_inline(key_len) {
-        key_len
+    let fixed_bytes = KEY_OVERHEAD_BYTES + layout::USUAL_LEN;
+    if is_inline(key_len) {
+        with_spare_room((fixed_bytes + key_len) as u64)
     } else {
-        long_key_bytes(key_len)
-    };
-    (KEY_OVERHEAD_BYTES + layout::USUAL_LEN + key_bytes) as u64
+        with_spare_room(fixed_bytes as u64) + long_key_bytes(key_len) as u64
+    }
 }
 
 /// The empty key has no first byte for its code, so it is stored like a long key.
@@ -147,8 +147,9 @@ pub(super) struct Leaf {
     older: Vec<Older>,
     /// Sum of the [`long_key_bytes`].
     long_bytes: u32,
-    /// See [`Size::live`].
+    /// See [`Size::live`] and [`Size::long`].
     live_bytes: u32,
+    live_long_bytes: u32,
     /// The slot of the last new key.
     last_inserted: u8,
     /// True if that key has arrived next to the previous new key.
@@ -537,11 +538,12 @@ impl Leaf {
             allocated: (HEADER_BYTES + arrays + spare_handles + long_bytes) as u64,
             occupied: (self.len() * KEY_OVERHEAD_BYTES + self.entries.len() + long_bytes) as u64,
             live: self.live_bytes.into(),
+            long: self.live_long_bytes.into(),
         }
     }
 
-    /// Calls `visit` with the first byte of each live key, and with its part of [`Size::live`].
-    pub(super) fn for_each_live(&self, mut visit: impl FnMut(u8, u64)) {
+    /// Calls `visit` with the first byte of each live key, and with its memory.
+    pub(super) fn for_each_live(&self, mut visit: impl FnMut(u8, Live)) {
         let mut column = 0;
         let mut shared = 0;
         for (at, slot) in self.slots.iter().enumerate() {
@@ -550,7 +552,12 @@ impl Leaf {
             }
             shared = slot.shared().min(shared);
             if self.is_live(at) {
-                visit(column, self.bytes_if_sharing(at, shared) as u64);
+                let key = Live {
+                    keys: 1,
+                    bytes: self.bytes_if_sharing(at, shared) as u64,
+                    long_bytes: self.own_block_bytes(at) as u64,
+                };
+                visit(column, key);
                 shared = MAX_INLINE_KEY;
             }
         }
@@ -578,11 +585,21 @@ impl Leaf {
             bytes -= shared_between(slot, next).saturating_sub(shared_before);
         }
 
+        let long_bytes = self.own_block_bytes(slot) as u32;
         if is_live {
             self.live_bytes += bytes as u32;
+            self.live_long_bytes += long_bytes;
         } else {
             self.live_bytes -= bytes as u32;
+            self.live_long_bytes -= long_bytes;
         }
+    }
+
+    /// Returns the [`long_key_bytes`] of the key in `slot`; 0 if it is not long.
+    #[inline]
+    fn own_block_bytes(&self, slot: usize) -> usize {
+        self.long_key(slot)
+            .map_or(0, |long| long_key_bytes(long.len()))
     }
 
     /// Returns the memory that the key in `slot` would occupy after a key with which it has only

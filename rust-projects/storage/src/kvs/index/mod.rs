@@ -265,6 +265,7 @@ impl Index {
         let live = |summary: Summary, size: Size| Live {
             keys: summary.values,
             bytes: size.live,
+            long_bytes: size.long,
         };
         let column = key.first().copied().unwrap_or(0);
         census.recount(column, live(old_summary, old_size), live(summary, size));

@@ -150,17 +150,17 @@ impl Fixture {
 
         let mut counted = Census::new(&Arc::default());
         let mut size = Size::default();
+        let mut live_bytes = 0;
         for child in self.leaves() {
             counted.add_keys(&child.leaf);
+            child.leaf.for_each_live(|_, key| live_bytes += key.bytes);
             size.replace(Size::default(), child.leaf.size());
         }
-        let mut live_bytes = 0;
         for column in 0..=u8::MAX {
             let is_in_column = |key: &&Bytes| key.first().copied().unwrap_or(0) == column;
             let keys = self.model.keys().filter(is_in_column).count() as u64;
             let bytes = self.census.bytes_of(column, keys);
             assert_eq!(bytes, counted.bytes_of(column, keys));
-            live_bytes += bytes;
         }
 
         let total = self.index.top.load().size_of(0..self.index.mids());
