@@ -30,6 +30,9 @@ const STEP_BYTES: u64 = 256 << 10;
 /// data is not measured for each write. With `volatile-ttl`, each search for the first expiry entry
 /// must also skip the entries that were evicted before.
 const MIN_STEP_DIVISOR: u64 = 1024;
+/// Memory of the writes, in bytes, after which the data is measured again however small it was. A
+/// measurement is too low while it must estimate what unfinished deletions will free.
+const MAX_UNMEASURED_BYTES: u64 = 4 << 20;
 /// Time between two evictions against fragmentation, in milliseconds. Memory becomes free only
 /// after compaction, so evicting faster would empty the whole cache.
 const RELIEF_INTERVAL_MS: u64 = 100;
@@ -490,7 +493,9 @@ impl Evictor {
         };
 
         if victims.is_empty() {
-            self.room = Some(limit.max.minus(used));
+            let mut room = limit.max.minus(used);
+            room.memory = room.memory.min(MAX_UNMEASURED_BYTES);
+            self.room = Some(room);
             self.written = Size::default();
             self.is_full = excess != Size::default();
             self.reserve = Reserve::at(excess, limit.max);
@@ -536,7 +541,10 @@ fn choose(
     for victim in candidates {
         let victim = victim?;
         let records = match find(reader, &victim)? {
-            Some((_, key, metadata)) => metadata.footprint(reader, &key)?,
+            Some((database, key, metadata)) => {
+                let estimate = metadata.footprint(reader, &key)?;
+                estimate.calibrated(reader, database)?
+            }
             None => Footprint::of_record(&victim, 0),
         };
         freed = freed.plus(limit.size(&records));

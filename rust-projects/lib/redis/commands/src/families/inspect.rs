@@ -154,7 +154,9 @@ pub(crate) fn memory(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Co
     };
     let footprint = metadata.footprint(context.reader, key)?;
     let bytes = match context.local.limit() {
-        Some(limit) if limit.max.data == u64::MAX => limit.share_of_budget(&footprint),
+        Some(limit) if limit.max.data == u64::MAX => {
+            limit.share_of_budget(&footprint.calibrated(context.reader, context.database)?)
+        }
         _ => footprint.data_bytes(),
     };
     Ok(Reply::Integer(bytes.cast_signed()))

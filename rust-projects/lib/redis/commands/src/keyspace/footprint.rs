@@ -8,6 +8,8 @@ use crate::Result;
 
 /// Number of bytes that each record adds to the size of the data, besides its key and its value.
 const RECORD_OVERHEAD_BYTES: u64 = 64;
+/// Approximate memory of a record in the index besides its key, in bytes.
+const ENTRY_BYTES: u64 = 17;
 /// Number of records at each end of a large collection whose keys stand for all of its keys.
 const SAMPLED_RECORDS: usize = 16;
 
@@ -82,6 +84,31 @@ impl Footprint {
             None => &mut self.others,
         };
         *sum = *sum + records;
+    }
+
+    /// Corrects the estimated memory of these records of `database`. The estimate ignores the
+    /// prefixes that keys share, so the records get a share of their columns' real memory instead.
+    /// Only the engine `kvs` does this fast.
+    pub(crate) fn calibrated(mut self, reader: &dyn Reader, database: Database) -> Result<Self> {
+        let element_columns = [Column::Chunks, Column::Large, Column::Records];
+        for (records, columns) in [
+            (&mut self.keys, &[Column::Metadata][..]),
+            (&mut self.expiries, &[Column::Expiry]),
+            (&mut self.elements, &element_columns),
+        ] {
+            if records.keys == 0 {
+                continue;
+            }
+
+            let mut all = Usage::default();
+            for &column in columns {
+                all = all + reader.usage(database.column(column))?;
+            }
+            let weight = |usage: &Usage| u128::from(usage.key_bytes + usage.keys * ENTRY_BYTES);
+            let share = u128::from(all.index_bytes) * weight(records) / weight(&all).max(1);
+            records.index_bytes = records.index_bytes.min(share as u64);
+        }
+        Ok(self)
     }
 
     /// Returns the size of the data in bytes: the keys and values of the records in databases, and
