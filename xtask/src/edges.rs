@@ -15,8 +15,8 @@ const LIBRARIES: &str =
 /// The crates on the left must not use those on the right, not even through other crates. Each word
 /// is the name of a crate, or a folder of crates. Dependencies of tests do not count.
 const FORBIDDEN: &[(&str, &str)] = &[
-    // A learner reads and builds one milestone or application at a time. Only milestone 4 builds on
-    // another one: it shares the files of milestone 2 between threads.
+    // A learner reads and builds one milestone or application at a time. Only milestone 4 builds
+    // on another one: it shares the files of milestone 2 between threads.
     ("project-1 project-2 project-3 project-5", MILESTONES),
     ("project-4", "project-1 project-3 project-5"),
     (MILESTONES, "commands"),

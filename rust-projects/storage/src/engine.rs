@@ -155,10 +155,10 @@ pub struct Usage {
     pub bytes: u64,
     /// Total length of the keys alone, in bytes.
     pub key_bytes: u64,
-    /// The memory that the keys occupy in the index of the engine `kvs`, in bytes, with their usual
-    /// share of its spare room. That engine reports the size of its latest state as stored, which
-    /// differs by a few percent between replicas. Any other count is an estimate that ignores the
-    /// prefixes which keys share.
+    /// The memory that the keys occupy in the index of the engine `kvs`, in bytes, with their
+    /// usual share of its spare room. That engine reports the size of its latest state as
+    /// stored, which differs by a few percent between replicas. Any other count is an estimate
+    /// that ignores the prefixes which keys share.
     pub index_bytes: u64,
 }
 

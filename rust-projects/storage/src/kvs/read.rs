@@ -45,7 +45,7 @@ impl EngineInner {
     }
 
     /// Returns the value of `version` if that takes only one block of the cache, as most do.
-    #[inline]
+    #[inline(always)]
     fn cached_value(&self, key: &[u8], version: &Version) -> Option<Bytes> {
         // The file may not have an unacknowledged batch yet.
         if version.seq > self.visible() {
@@ -293,7 +293,7 @@ impl Pin {
     }
 
     /// Returns the value of an item that a scan at this position has yielded.
-    #[inline]
+    #[inline(always)]
     pub(super) fn value_of(&self, item: &ScanItem, allowance: &Allowance) -> Result<Bytes> {
         if let Some(value) = self.shared.cached_value(&item.key, &item.version) {
             return Ok(value);

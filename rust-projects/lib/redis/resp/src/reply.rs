@@ -200,13 +200,28 @@ impl Reply {
 }
 
 /// Appends a line of the type byte `kind` and a number.
-pub(crate) fn put_number(out: &mut Vec<u8>, kind: u8, number: impl itoa::Integer) {
+#[inline(always)]
+pub(crate) fn put_number(out: &mut Vec<u8>, kind: u8, number: impl itoa::Integer + TryInto<u8>) {
+    // Most numbers are small lengths. A line of constant length needs no call of `memcpy`.
+    let digit = |value: u8| b'0' + value;
+    match number.try_into() {
+        Ok(small @ 0..10) => out.extend_from_slice(&[kind, digit(small), b'\r', b'\n']),
+        Ok(small @ 10..100) => {
+            out.extend_from_slice(&[kind, digit(small / 10), digit(small % 10), b'\r', b'\n']);
+        }
+        _ => put_large_number(out, kind, number),
+    }
+}
+
+#[inline(never)]
+fn put_large_number(out: &mut Vec<u8>, kind: u8, number: impl itoa::Integer) {
     out.push(kind);
     out.extend_from_slice(itoa::Buffer::new().format(number).as_bytes());
     out.extend_from_slice(b"\r\n");
 }
 
 /// Appends a byte string with its length.
+#[inline]
 pub(crate) fn put_bulk(out: &mut Vec<u8>, bytes: &[u8]) {
     put_number(out, b'$', bytes.len());
     // Without this, the line break would double the buffer of a large value.
@@ -229,7 +244,16 @@ fn put_line(out: &mut Vec<u8>, kind: u8, mut text: &[u8]) {
 fn put_items(out: &mut Vec<u8>, kind: u8, items: &[Reply], protocol: Protocol) {
     put_number(out, kind, items.len());
     for item in items {
-        item.encode(protocol, out);
+        put_item(out, item, protocol);
+    }
+}
+
+/// Works like [`Reply::encode`], without a call for the most common kind of item.
+#[inline(always)]
+fn put_item(out: &mut Vec<u8>, item: &Reply, protocol: Protocol) {
+    match item {
+        Reply::Bulk(bytes) => put_bulk(out, bytes),
+        other => other.encode(protocol, out),
     }
 }
 
@@ -239,8 +263,8 @@ fn put_pairs(out: &mut Vec<u8>, pairs: &[(Reply, Reply)], protocol: Protocol) {
         Protocol::Resp3 => put_number(out, b'%', pairs.len()),
     }
     for (key, value) in pairs {
-        key.encode(protocol, out);
-        value.encode(protocol, out);
+        put_item(out, key, protocol);
+        put_item(out, value, protocol);
     }
 }
 

@@ -86,7 +86,8 @@ impl Census {
     }
 
     /// Returns the memory of `keys` of the live keys in `column`, in bytes, with their share of the
-    /// leaves' spare room. They are fewer than the index has while a [clearing](crate::kvs::clearing) is unfinished.
+    /// leaves' spare room. They are fewer than the index has while a
+    /// [clearing](crate::kvs::clearing) is unfinished.
     #[inline]
     pub(in crate::kvs) fn bytes_of(&self, column: u8, keys: u64) -> u64 {
         let all = self.columns[usize::from(column)];

@@ -202,7 +202,7 @@ impl Scan<'_> {
 impl Iterator for Scan<'_> {
     type Item = ScanItem;
 
-    #[inline]
+    #[inline(always)]
     fn next(&mut self) -> Option<ScanItem> {
         loop {
             if let Some(view) = self.leaf.as_mut().filter(|view| view.remaining != 0) {

@@ -77,7 +77,7 @@ impl<T: Item> Items<T> {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn push(&mut self, item: T) -> CommandResult<()> {
         let bytes = item.memory_bytes();
         self.check_fits(bytes)?;
