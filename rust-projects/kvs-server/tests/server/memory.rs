@@ -155,7 +155,7 @@ fn memory_usage_of_all_keys_adds_up_to_the_limit() {
         let policy = format!("--max-memory-policy={policy}");
         let (server, _dir) = on_disk(&["--max-memory=500kb", "--sync=never", &policy]);
         let mut client = server.connect();
-        for number in 1000..4000 {
+        for number in 10_000..20_000 {
             test_support::call(
                 &mut client,
                 &["SET", &format!("key:{number}"), "1", "EX", "9999"],

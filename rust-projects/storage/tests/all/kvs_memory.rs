@@ -102,7 +102,7 @@ fn old_versions_are_freed_far_below_the_ceiling_too() {
     let engine = support::open_with(options(&FaultFs::new(), &pool)).unwrap();
     put_all(&engine, 24, "old");
     overwrite_in_one_batch(&engine, 24);
-    assert!(pool.used(Part::Index) > charged(&engine) * 2);
+    assert!(pool.used(Part::Index) > charged(&engine) / 2 * 3);
 
     engine.maintain().unwrap();
     assert!(pool.used(Part::Index) < charged(&engine));

@@ -759,7 +759,7 @@ impl KeyCursor {
     /// Moves to `slot` in the same `leaf`.
     #[inline]
     pub(super) fn move_to(&mut self, leaf: &Leaf, slot: usize) {
-        if slot == self.place.slot + 1 {
+        if slot == self.place.slot + 1 && leaf.slots[slot].shared() < MAX_INLINE_KEY {
             self.place = leaf.next(self.place);
             self.decode(leaf, self.place, MAX_INLINE_KEY);
             return;
