@@ -126,7 +126,8 @@ fn run(shared: &EngineInner) {
         let pace = Pacer::new(shared);
         // On a full disk or a damaged file the work is tried again later. Until it succeeds,
         // `Stats::maintenance_error` has the reason.
-        let outcome = shared.maintain(activity, &|bytes| pace.spend(bytes));
+        let maintain = || shared.maintain(activity, &|bytes| pace.spend(bytes));
+        let outcome = shared.poisoning_on_panic(maintain);
         if let Err(error) = &outcome {
             shared.record_damage(error);
             rest_until = Instant::now() + RETRY;
@@ -309,6 +310,27 @@ mod tests {
             .unwrap();
         let is_urgent = engine.write_stall().map(|stall| stall.is_urgent);
         assert!(is_urgent == Some(false) || began.elapsed() >= Duration::from_micros(50_000));
+    }
+
+    #[test]
+    #[cfg(debug_assertions)]
+    fn panic_during_a_change_of_the_index_poisons_the_engine() {
+        let options = Options {
+            files: Arc::new(FaultFs::new()),
+            background: false,
+            ..Options::small()
+        };
+        let engine = LogEngine::open(Path::new("/data"), options).unwrap();
+        engine.put(b"key", b"value").unwrap();
+
+        // With a wrong count, the deletion overflows it.
+        engine.shared.writer.lock().columns.clear(b'k'..=b'k');
+        let delete = || engine.write(crate::Batch::new().delete("key"));
+        std::panic::catch_unwind(std::panic::AssertUnwindSafe(delete)).unwrap_err();
+        assert!(matches!(
+            engine.put(b"other", b""),
+            Err(Error::Poisoned { .. })
+        ));
     }
 
     #[test]

@@ -14,6 +14,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
+use std::panic::{self, AssertUnwindSafe};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -250,6 +251,17 @@ impl EngineInner {
         Error::Poisoned {
             cause: cause.clone(),
         }
+    }
+
+    /// Calls `change`, and poisons the engine if it panics: the index may be left inconsistent, so
+    /// no further write may be acknowledged.
+    #[inline]
+    pub(super) fn poisoning_on_panic<T>(&self, change: impl FnOnce() -> T) -> T {
+        panic::catch_unwind(AssertUnwindSafe(change)).unwrap_or_else(|cause| {
+            self.poison
+                .get_or_init(|| "the engine has panicked during a change".into());
+            panic::resume_unwind(cause)
+        })
     }
 
     /// Adapts the engine's own reserve to the amount of data. Fails if the disk has too little

@@ -91,7 +91,7 @@ impl EngineInner {
             if self.is_compaction_behind(writer.census.size()) && self.options.background {
                 self.extend_stall(&mut writer, work.put_key_bytes());
             }
-            return Ok(self.apply(&mut writer, work));
+            return Ok(self.poisoning_on_panic(|| self.apply(&mut writer, work)));
         }
     }
 
