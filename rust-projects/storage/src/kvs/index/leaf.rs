@@ -152,8 +152,8 @@ pub(super) struct Leaf {
     live_long_bytes: u32,
     /// The slot of the last new key.
     last_inserted: u8,
-    /// True if that key has arrived next to the previous new key.
-    is_sequential: bool,
+    /// The end of the run of ascending or descending keys that it continues, if there is one.
+    run_end: Option<u8>,
 }
 
 /// Methods for readers.
@@ -331,7 +331,10 @@ impl Leaf {
     /// Adds `key`, which belongs into `gap`.
     pub(super) fn insert(&mut self, gap: Gap, key: &[u8], version: Version) {
         let slot = gap.place.slot;
-        self.is_sequential = matches!(slot.checked_sub(self.last_inserted.into()), Some(0 | 1));
+        self.run_end = match slot.checked_sub(self.last_inserted.into()) {
+            Some(step @ (0 | 1)) => Some((slot + step) as u8),
+            _ => None,
+        };
         self.last_inserted = slot as u8;
 
         let newest = Newest { version, stale: 0 };
@@ -619,10 +622,9 @@ impl Leaf {
     /// Returns the number of keys for the left half of this leaf. Keys that arrive in ascending or
     /// descending order leave nearly full leaves behind.
     pub(super) fn split_point(&self) -> usize {
-        if self.is_sequential {
-            usize::from(self.last_inserted).clamp(MAX_KEYS / 16, MAX_KEYS - MAX_KEYS / 16)
-        } else {
-            MAX_KEYS / 2
+        match self.run_end {
+            Some(end) => usize::from(end).clamp(MAX_KEYS / 16, MAX_KEYS - MAX_KEYS / 16),
+            None => MAX_KEYS / 2,
         }
     }
 
