@@ -541,6 +541,7 @@ fn choose(
     for victim in candidates {
         let victim = victim?;
         let records = match find(reader, &victim)? {
+            Some((_, key, metadata)) if goal.memory == 0 => metadata.footprint(reader, &key)?,
             Some((database, key, metadata)) => {
                 let estimate = metadata.footprint(reader, &key)?;
                 estimate.calibrated(reader, database)?
