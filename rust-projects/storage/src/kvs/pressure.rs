@@ -6,10 +6,13 @@
 //! |---|---|
 //! | the entries of live keys | the caller, which compares [`Usage::index_bytes`](crate::Usage::index_bytes) with its limit |
 //! | the entries of deleted keys | compaction, which starts early; writes stall if it falls behind |
-//! | unused room in leaves | the writer, which repacks leaves |
+//! | unusually much room in leaves | the writer, which repacks leaves |
 //!
 //! If that is not enough, or if no client writes, a background pass repacks and defragments the
 //! whole index.
+//!
+//! Both first need more memory: a page of the allocator is free only once all its blocks have
+//! moved. So they stop before the process would exceed its budget.
 
 use std::time::{Duration, Instant};
 
@@ -27,6 +30,10 @@ const PAUSED_VISITS: u32 = 256;
 /// [`MIN_PASS_PAUSE`].
 const PASS_PAUSE_FACTOR: u32 = 4;
 const MIN_PASS_PAUSE: Duration = Duration::from_secs(1);
+/// Free memory in bytes that repacking leaves to requests.
+const REPACKING_BYTES: u64 = 8 << 20;
+/// Fragmentation in bytes that a background pass may add even without that memory.
+const PASS_GROWTH_BYTES: u64 = 4 << 20;
 /// Spare memory in bytes that is not worth a background pass.
 const MIN_BLOAT_BYTES: u64 = 64 << 10;
 /// Memory of deleted keys, in segments, up to which no write stalls. The active segment, which
@@ -52,7 +59,7 @@ impl EngineInner {
     /// Repacks a part of the index if it exceeds its ceiling, after a change of `keys` keys.
     #[inline]
     pub(super) fn limit_index(&self, writer: &mut Writer, keys: usize) {
-        if self.is_index_too_large() {
+        if self.is_index_too_large() && self.has_memory_to_repack() {
             self.repack(writer, 1 + keys / KEYS_PER_VISIT);
         }
     }
@@ -94,12 +101,22 @@ impl EngineInner {
         }
         drop(writer);
 
-        let is_fragmented = is_too_large && self.options.memory.used(Part::Fragmentation) > 0;
-        for mid_at in (0..self.index.mids()).take_while(|_| may_continue()) {
-            if is_too_large {
-                self.as_writer(|census| self.index.repack(census, mid_at, || self.positions()));
+        let memory = &self.options.memory;
+        let fragmentation = memory.used(Part::Fragmentation);
+        let has_backfired = || {
+            memory.used(Part::Fragmentation) > fragmentation + PASS_GROWTH_BYTES
+                && !self.has_memory_to_repack()
+        };
+
+        for mid_at in (0..self.index.mids()).take_while(|_| may_continue() && !has_backfired()) {
+            let repack = |census: &mut _| self.index.repack(census, mid_at, || self.positions());
+            if is_too_large
+                && self.has_memory_to_repack()
+                && self.as_writer(repack) == Repacked::Smaller
+            {
+                continue;
             }
-            if is_fragmented || is_bloated(self.index.size_of_mid(mid_at)) {
+            if (is_too_large && fragmentation > 0) || is_bloated(self.index.size_of_mid(mid_at)) {
                 self.reallocate_leaves(mid_at);
             }
         }
@@ -126,16 +143,18 @@ impl EngineInner {
         result
     }
 
+    fn has_memory_to_repack(&self) -> bool {
+        self.options.memory.available() >= REPACKING_BYTES
+    }
+
     #[inline]
     fn is_index_too_large(&self) -> bool {
         self.options.memory.pressure() > Pressure::High
     }
 
-    /// Returns the memory that the ceiling leaves to deleted keys, in bytes. Repacking cannot free
-    /// the last twelfth of the leaves' memory.
+    /// Returns the memory that the ceiling leaves to deleted keys, in bytes.
     fn room_for_deleted_keys(&self, memory: Size) -> u64 {
-        let ceiling = self.options.memory.index_ceiling();
-        (ceiling - ceiling / 12).saturating_sub(memory.live)
+        memory.room_for_deleted(self.options.memory.index_ceiling())
     }
 
     /// If deleted keys take too much memory, returns the share of garbage in percent from which a

@@ -77,7 +77,7 @@ fn index_returns_its_spare_room_at_the_ceiling() {
         put_all(&engine, key_len, "old");
         overwrite_in_one_batch(&engine, key_len);
 
-        let resident = charged(&engine) / 100 * 90;
+        let resident = charged(&engine) / 100 * 110;
         assert!(pool.used(Part::Index) > resident, "{key_len}");
         pool.set_ceilings(Ceilings {
             total: u64::MAX,
@@ -93,6 +93,21 @@ fn index_returns_its_spare_room_at_the_ceiling() {
                 .count(),
             KEYS as usize
         );
+    }
+}
+
+#[test]
+fn repacking_waits_while_the_process_has_no_memory_for_it() {
+    let pool = Arc::<MemoryPool>::default();
+    let engine = support::open_with(options(&FaultFs::new(), &pool)).unwrap();
+    put_all(&engine, 24, "old");
+    overwrite_in_one_batch(&engine, 24);
+    let allocated = pool.used(Part::Index);
+
+    for (total, is_repacked) in [(allocated, false), (u64::MAX, true)] {
+        pool.set_ceilings(Ceilings { total, resident: 0 });
+        engine.put(b"other", b"").unwrap();
+        assert_eq!(pool.used(Part::Index) < allocated, is_repacked);
     }
 }
 

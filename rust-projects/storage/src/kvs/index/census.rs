@@ -5,12 +5,13 @@ use std::sync::Arc;
 use super::leaf::Leaf;
 use crate::pool::{MemoryPool, Part, Reservation};
 
+const SPARE_ROOM_DIVISOR: u64 = 5;
+
 /// Returns the memory that `bytes` of packed leaves take once they have changed for a while. A leaf
 /// then leaves a part of its block unused, and so does the allocator in each page of blocks.
-/// Repacking and defragmentation can free most of that, but not for long.
 #[inline]
 pub(super) fn with_spare_room(bytes: u64) -> u64 {
-    bytes + bytes / 5
+    bytes + bytes / SPARE_ROOM_DIVISOR
 }
 
 /// The memory of a part of the index, in bytes.
@@ -32,6 +33,13 @@ impl Size {
     #[inline]
     pub(in crate::kvs) fn deleted(self) -> u64 {
         self.occupied - self.live
+    }
+
+    /// Returns the memory that deleted keys may add before `ceiling` bytes are allocated.
+    #[inline]
+    pub(in crate::kvs) fn room_for_deleted(self, ceiling: u64) -> u64 {
+        let room = ceiling.saturating_sub(with_spare_room(self.live - self.long) + self.long);
+        room - room / (SPARE_ROOM_DIVISOR + 1)
     }
 
     /// Counts a part that has changed its size from `old` to `new`.

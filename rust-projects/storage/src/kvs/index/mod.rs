@@ -65,8 +65,9 @@ use crate::Seq;
 const MAX_LEAVES: usize = 128;
 /// Number of keys that are looked up together.
 pub(super) const GROUP: usize = 6;
-/// A middle node is repacked if that frees its size divided by this number.
-const LEAST_GAIN_DIVISOR: u64 = 16;
+/// A middle node is repacked if that frees its size divided by this number. The usual spare room is
+/// not worth it: the old blocks have other sizes than the new ones, so they stay unused for long.
+const LEAST_GAIN_DIVISOR: u64 = 4;
 
 /// The index; see the [module](self).
 pub(super) struct Index {
@@ -295,7 +296,7 @@ impl Index {
     }
 
     /// Copies the keys of the middle node with the index `turn`, modulo their number, into packed
-    /// leaves. That returns the spare room which makes writes fast.
+    /// leaves. That frees the room which many deletions have left.
     pub(super) fn repack(
         &self,
         census: &mut Census,

@@ -214,9 +214,26 @@ fn many_keys_are_added_and_removed_in_any_order() {
 #[test]
 fn ascending_and_descending_keys_fill_their_leaves() {
     for key in [numbered, |number| numbered(20_000 - number)] {
-        let mut fixture = Fixture::with_keys(["a".into(), "z".into()]);
-        (0..20_000).for_each(|number| fixture.put(&key(number), 5));
-        assert!(fixture.leaves().len() < 20_000 / 115);
+        for (before, after) in [(1, 1), (0, 110), (110, 0)] {
+            let before = (0..before).map(|number| format!("a{number}").into());
+            let after = (0..after).map(|number| format!("z{number}").into());
+            let mut fixture = Fixture::with_keys([]);
+            before.chain(after).for_each(|key| fixture.put(&key, 5));
+
+            (0..20_000).for_each(|number| fixture.put(&key(number), 5));
+            assert!(fixture.leaves().len() < 20_000 / 115);
+        }
+    }
+}
+
+#[test]
+fn keys_may_share_more_than_a_leaf_can_omit() {
+    for len in MAX_INLINE_KEY - 3..MAX_INLINE_KEY + 2 {
+        let mut fixture = Fixture::with_keys([]);
+        for number in 0..300 {
+            fixture.put(&format!("{}{number:03}", "p".repeat(len)).into(), 5);
+        }
+        fixture.check();
     }
 }
 
@@ -265,7 +282,7 @@ fn repacking_frees_the_bounds_that_long_keys_have_left() {
 
     fixture.repack();
     fixture.check();
-    assert!(fixture.census.size().allocated < before + before / 10);
+    assert!(fixture.census.size().allocated < before + before / 3);
 }
 
 #[test]
