@@ -1,7 +1,7 @@
 //! The Bitcask of milestone 2 for many threads: one writer at a time, lock-free readers, and
 //! compaction in the background. The files and their recovery are those of [`project_2`].
 //!
-//! The keydir is a concurrent *skip list*. Each entry points to an immutable [`Position`], which
+//! The keydir is a concurrent *skip list*. Each entry points to an immutable `Position`, which
 //! the writer or compaction replaces with an atomic pointer swap (*read-copy-update*). A position
 //! keeps its file open, so a reader can finish even if compaction deletes the file meanwhile.
 //!
