@@ -75,7 +75,7 @@ impl<'a, B: Backend> Connection<'a, B> {
             handler,
             requests: Requests::new(Arc::clone(client)),
             output: Output::default(),
-            read_size: ReadSize(MIN_READ_BYTES),
+            read_size: ReadSize::MIN,
             restricted_bytes: 0,
             drain: Drain::default(),
             transfer: None,
@@ -373,7 +373,7 @@ impl<'a, B: Backend> Connection<'a, B> {
             return true;
         }
 
-        self.read_size = ReadSize(MIN_READ_BYTES);
+        self.read_size = ReadSize::MIN;
         self.requests.release();
         self.report_memory();
 
@@ -397,11 +397,11 @@ impl<'a, B: Backend> Connection<'a, B> {
         if is_frugal && is_between_requests && clients.backpressure.is_congested() {
             input.reserve(MIN_READ_BYTES);
         } else if is_frugal {
-            input.reserve(self.read_size.0);
+            input.reserve(self.read_size.bytes);
         } else if is_between_requests {
             // This seldom allocates: it reuses the memory of earlier requests once they are
             // dropped.
-            input.reserve(self.read_size.0.max(IDLE_BUFFER_BYTES));
+            input.reserve(self.read_size.bytes.max(IDLE_BUFFER_BYTES));
         } else {
             parser.reserve(input);
         }
@@ -543,19 +543,32 @@ enum Progress {
     Received(usize),
 }
 
-/// Buffer space for the next read, in bytes.
-#[derive(Debug, PartialEq, Eq)]
-struct ReadSize(usize);
+/// Buffer space for the next read.
+#[derive(Debug)]
+struct ReadSize {
+    bytes: usize,
+    /// True if the last read filled its buffer.
+    was_full: bool,
+}
 
 impl ReadSize {
+    const MIN: Self = Self {
+        bytes: MIN_READ_BYTES,
+        was_full: false,
+    };
+
     /// Doubles the size if the last read filled the buffer, and halves it if most of the buffer
     /// stayed empty. The last read received `received` bytes; the buffer had space for `capacity`
     /// bytes.
     fn adapt(&mut self, received: usize, capacity: usize) {
-        if received >= capacity {
-            self.0 = (self.0 * 2).min(MAX_READ_BYTES);
-        } else if received < self.0 / 4 {
-            self.0 = (self.0 / 2).max(MIN_READ_BYTES);
+        // A short read after a full one is only the end of the same pipeline.
+        let is_too_large = received < self.bytes / 4 && !self.was_full;
+        self.was_full = received >= capacity;
+
+        if self.was_full {
+            self.bytes = (self.bytes * 2).min(MAX_READ_BYTES);
+        } else if is_too_large {
+            self.bytes = (self.bytes / 2).max(MIN_READ_BYTES);
         }
     }
 }
@@ -578,17 +591,32 @@ mod tests {
 
     #[test]
     fn read_buffer_grows_and_shrinks_with_the_received_data() {
-        let mut size = ReadSize(MIN_READ_BYTES);
+        let mut size = ReadSize::MIN;
         for _ in 0..10 {
-            let filled = size.0;
-            size.adapt(filled, filled);
+            size.adapt(size.bytes, size.bytes);
         }
-        assert_eq!(size, ReadSize(MAX_READ_BYTES));
+        assert_eq!(size.bytes, MAX_READ_BYTES);
         size.adapt(MAX_READ_BYTES / 2, MAX_READ_BYTES);
-        assert_eq!(size, ReadSize(MAX_READ_BYTES), "half full: no change");
+        assert_eq!(size.bytes, MAX_READ_BYTES, "half full: no change");
         for _ in 0..10 {
-            size.adapt(10, size.0);
+            size.adapt(10, size.bytes);
         }
-        assert_eq!(size, ReadSize(MIN_READ_BYTES));
+        assert_eq!(size.bytes, MIN_READ_BYTES);
+    }
+
+    #[test]
+    fn repeated_pipeline_soon_takes_one_read() {
+        for pipeline_bytes in (9..16).flat_map(|power| [-1, 0, 1].map(|by| (1 << power) + by)) {
+            let mut size = ReadSize::MIN;
+            for _ in 0..10 {
+                let mut unread = pipeline_bytes as usize;
+                while unread > 0 {
+                    let received = unread.min(size.bytes);
+                    size.adapt(received, size.bytes);
+                    unread -= received;
+                }
+            }
+            assert!(size.bytes >= pipeline_bytes as usize, "{pipeline_bytes}");
+        }
     }
 }
