@@ -153,7 +153,9 @@ impl Index {
     fn with_leaf<T>(&self, key: &[u8], read: impl FnOnce(&Leaf) -> T) -> T {
         let top = self.top.load();
         let mid = top.mid_for(key).read();
-        read(&mid.children[mid.bounds.child_for(key)].leaf)
+        let leaf = &mid.children[mid.bounds.child_for(key)].leaf;
+        leaf.warm();
+        read(leaf)
     }
 }
 
@@ -252,6 +254,7 @@ impl Index {
         let mut mid = top.mids[mid_at].write();
         let leaf_at = mid.bounds.child_for(key);
         let child = &mut mid.children[leaf_at];
+        child.leaf.warm();
 
         let (old_len, old_size, old_summary) = (child.leaf.len(), child.leaf.size(), child.summary);
         let result = change(Arc::make_mut(&mut child.leaf), &mut child.summary);
