@@ -110,18 +110,6 @@ pub trait Reader {
         nth(self.scan_keys(range, direction), skipped)
     }
 
-    /// Returns the approximate size of all pairs in `range`, in bytes. It is accurate to a factor
-    /// of two for ranges with thousands of pairs, and 0 for a range that never had a pair. The
-    /// default implementation reads the range and returns the exact size.
-    ///
-    /// # Errors
-    /// As [`Reader::get`].
-    fn approximate_size(&self, range: &KeyRange) -> Result<u64> {
-        self.scan(range, Direction::Forward)
-            .map(|pair| pair.map(|(key, value)| (key.len() + value.len()) as u64))
-            .sum()
-    }
-
     /// Returns the exact number and size of the pairs whose key begins with the byte `column`. The
     /// default implementation reads these pairs. The engine `kvs` keeps counters for its latest
     /// state, so a reader that wraps another reader should forward this call.
@@ -334,8 +322,7 @@ pub trait Engine: Reader + Send + Sync + 'static {
     /// engine again to find out whether the batch was applied.
     fn write(&self, batch: &Batch) -> Result<()>;
 
-    /// Sets `key` to `value`, like [`Engine::write`] with a batch of this one change. Some engines
-    /// override this method to avoid building a batch.
+    /// Sets `key` to `value`, like [`Engine::write`] with a batch of this one change.
     ///
     /// # Errors
     /// As [`Engine::write`].
@@ -346,37 +333,49 @@ pub trait Engine: Reader + Send + Sync + 'static {
     }
 }
 
-impl<T: Reader + ?Sized> Reader for Box<T> {
+/// A type that is a [`Reader`] by forwarding every call to another one.
+pub trait ForwardsReads {
+    /// Returns the reader that answers the calls.
+    fn reader(&self) -> &(impl Reader + ?Sized);
+}
+
+impl<T: Reader + ?Sized> ForwardsReads for Box<T> {
+    fn reader(&self) -> &(impl Reader + ?Sized) {
+        &**self
+    }
+}
+
+impl<T: ForwardsReads> Reader for T {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
-        (**self).get(key)
+        self.reader().get(key)
     }
 
     fn multi_get(&self, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>> {
-        (**self).multi_get(keys)
+        self.reader().multi_get(keys)
     }
 
     fn contains(&self, key: &[u8]) -> Result<bool> {
-        (**self).contains(key)
+        self.reader().contains(key)
     }
 
     fn prefetch(&self, keys: &[&[u8]]) {
-        (**self).prefetch(keys);
+        self.reader().prefetch(keys);
     }
 
     fn value_len(&self, key: &[u8]) -> Result<Option<usize>> {
-        (**self).value_len(key)
+        self.reader().value_len(key)
     }
 
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
-        (**self).scan(range, direction)
+        self.reader().scan(range, direction)
     }
 
     fn scan_keys(&self, range: &KeyRange, direction: Direction) -> Keys<'_> {
-        (**self).scan_keys(range, direction)
+        self.reader().scan_keys(range, direction)
     }
 
     fn value_lens(&self, range: &KeyRange) -> Result<Vec<(Bytes, usize)>> {
-        (**self).value_lens(range)
+        self.reader().value_lens(range)
     }
 
     fn nth_key(
@@ -385,23 +384,19 @@ impl<T: Reader + ?Sized> Reader for Box<T> {
         direction: Direction,
         skipped: usize,
     ) -> Result<Option<Bytes>> {
-        (**self).nth_key(range, direction, skipped)
+        self.reader().nth_key(range, direction, skipped)
     }
 
     fn count_keys(&self, range: &KeyRange) -> Result<u64> {
-        (**self).count_keys(range)
+        self.reader().count_keys(range)
     }
 
     fn counts_fast(&self) -> bool {
-        (**self).counts_fast()
-    }
-
-    fn approximate_size(&self, range: &KeyRange) -> Result<u64> {
-        (**self).approximate_size(range)
+        self.reader().counts_fast()
     }
 
     fn usage(&self, column: u8) -> Result<Usage> {
-        (**self).usage(column)
+        self.reader().usage(column)
     }
 }
 
@@ -417,10 +412,6 @@ impl<T: Engine + ?Sized> Engine for Box<T> {
 
     fn write(&self, batch: &Batch) -> Result<()> {
         (**self).write(batch)
-    }
-
-    fn put(&self, key: &[u8], value: &[u8]) -> Result<()> {
-        (**self).put(key, value)
     }
 }
 

@@ -81,8 +81,8 @@ pub mod strings;
 
 pub use batch::{Batch, Op};
 pub use engine::{
-    Checkpoint, Durability, Engine, Entries, Keys, Limits, Reader, Seq, Snapshots, SyncPolicy,
-    Usage, WriteStall,
+    Checkpoint, Durability, Engine, Entries, ForwardsReads, Keys, Limits, Reader, Seq, Snapshots,
+    SyncPolicy, Usage, WriteStall,
 };
 pub use error::{DamagedValue, Error, Result};
 pub use flatten::flatten;

@@ -28,8 +28,7 @@
 //! - Puts are refused while the disk is nearly full. If it fills up nevertheless, the engine is
 //!   poisoned; reads still work.
 //! - sled takes damage in its log for the end of the log, and drops all later batches.
-//! - A range deletion deletes each key on its own; [`Reader::approximate_size`] reads the whole
-//!   range.
+//! - A range deletion deletes each key on its own.
 
 use std::ops::Bound;
 use std::path::{Path, PathBuf};

@@ -25,7 +25,7 @@
 //! - fjall may mistake corruption in its journal for the end of the journal, and then drops all
 //!   later batches. If they were flushed, opening fails with [`Error::LostWrites`].
 //! - A range deletion deletes each key on its own, so a batch may delete only one key for each KiB
-//!   of memory; [`Reader::approximate_size`] reads the whole range.
+//!   of memory.
 //! - A scan reads all tombstones in its range. Only [`Reader::scan_keys`] of [`Durability::latest`]
 //!   skips those before its first key, if an earlier scan has read them.
 //! - A checkpoint exports a snapshot: it takes as long as writing all pairs again.

@@ -522,10 +522,6 @@ impl Reader for TikvEngine {
             Err(error) => failed(error),
         }
     }
-
-    fn approximate_size(&self, range: &KeyRange) -> Result<u64> {
-        self.view()?.approximate_size(range)
-    }
 }
 
 impl Engine for TikvEngine {

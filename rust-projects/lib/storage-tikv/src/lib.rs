@@ -33,8 +33,6 @@
 //!   of a snapshot.
 //! - There is no [`Durability`](storage::Durability) and no [`Checkpoint`](storage::Checkpoint),
 //!   because there is no local disk to wait for or to copy.
-//! - [`approximate_size`](storage::Reader::approximate_size) reads the range, up to its first
-//!   65,536 pairs.
 //! - A scan reads one region after the other.
 //! - It has met a real TiKV only on one machine: see `docs/redis-on-tikv.md`.
 //!

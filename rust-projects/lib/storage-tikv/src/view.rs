@@ -17,8 +17,6 @@ const FIRST_PAGE: u32 = 64;
 const LONGEST_PAGE: u32 = 4096;
 /// Target size in bytes of the keys and values that one request of a scan returns.
 const PAGE_BYTES: usize = 1 << 20;
-/// Maximum number of pairs that [`Reader::approximate_size`] reads.
-const MEASURED_PAIRS: usize = 65_536;
 /// Age of a timestamp up to which reads do not ask for the safe point. Collectors stay minutes
 /// behind the present.
 const FRESH_AGE: Duration = Duration::from_secs(1);
@@ -198,16 +196,6 @@ impl Reader for View {
     fn scan_keys(&self, range: &KeyRange, direction: Direction) -> Keys<'_> {
         let pairs = self.walk(range, direction, Fetch::KeysOnly);
         Box::new(pairs.map(|pair| pair.map(|(key, _)| key)))
-    }
-
-    /// Returns the exact size of the first 65,536 pairs, which it reads. The rest of a longer range
-    /// is not counted.
-    fn approximate_size(&self, range: &KeyRange) -> Result<u64> {
-        let pairs = self.walk(range, Direction::Forward, Fetch::Pairs);
-        pairs
-            .take(MEASURED_PAIRS)
-            .map(|pair| pair.map(|(key, value)| (key.len() + value.len()) as u64))
-            .sum()
     }
 }
 

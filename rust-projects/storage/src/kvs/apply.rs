@@ -18,80 +18,43 @@ use super::format::{
 use super::index::{GROUP, Version};
 use super::invariant::invariant;
 use super::pending::{LogTask, PendingFrame};
-use super::reserve::Purpose;
 use super::shared::{EngineInner, RangeDeletion, Writer};
 use crate::overlay::RangeSet;
-use crate::{Batch, Direction, KeyRange, Limits, Op, Result, Seq};
+use crate::{Batch, Direction, KeyRange, Op, Seq};
 
 /// Number of keys from which the index is too large for the processor's cache, so that a batch
 /// gains by loading several leaves at once.
 const MIN_WARMED_KEYS: u64 = 500_000;
 
-/// The changes of one write.
-#[derive(Debug, Clone, Copy)]
-pub(super) enum WriteInput<'a> {
-    /// Sets one key to a value.
-    Put { key: &'a [u8], value: &'a [u8] },
-    /// Applies all changes of a batch.
-    Batch(&'a Batch),
+/// Returns the total length of the keys that `batch` sets.
+pub(super) fn put_key_bytes(batch: &Batch) -> u64 {
+    let op_bytes = |op: &Op| match op {
+        Op::Put { key, .. } => key.len() as u64,
+        Op::Delete { .. } | Op::DeleteRange { .. } => 0,
+    };
+    batch.ops().iter().map(op_bytes).sum()
 }
 
-impl WriteInput<'_> {
-    pub(super) fn check(self, limits: &Limits) -> Result<()> {
-        match self {
-            Self::Put { key, value } => limits.check_put(key.len(), value.len()),
-            Self::Batch(batch) => limits.check(batch),
-        }
-    }
-
-    pub(super) fn purpose(self) -> Purpose {
-        match self {
-            Self::Put { .. } => Purpose::Growth,
-            Self::Batch(batch) => Purpose::of(batch),
-        }
-    }
-
-    /// Returns the total length of the keys that are set.
-    pub(super) fn put_key_bytes(self) -> u64 {
-        let op_bytes = |op: &Op| match op {
-            Op::Put { key, .. } => key.len() as u64,
-            Op::Delete { .. } | Op::DeleteRange { .. } => 0,
-        };
-        match self {
-            Self::Put { key, .. } => key.len() as u64,
-            Self::Batch(batch) => batch.ops().iter().map(op_bytes).sum(),
-        }
-    }
-
-    /// Returns an upper bound for the length of the log frame that contains these changes, in
-    /// bytes.
-    pub(super) fn frame_bound(self) -> u64 {
-        // Each record has a tag, two lengths of at most five bytes each, and a checksum.
-        const MAX_RECORD_OVERHEAD: usize = 1 + 2 * 5 + CHECK_LEN;
-        let records: usize = match self {
-            Self::Put { key, value } => MAX_RECORD_OVERHEAD + key.len() + value.len(),
-            Self::Batch(batch) => batch
-                .ops()
-                .iter()
-                .map(|op| match op {
-                    Op::Put { key, value } => MAX_RECORD_OVERHEAD + key.len() + value.len(),
-                    Op::Delete { key } => MAX_RECORD_OVERHEAD + key.len(),
-                    Op::DeleteRange { range } => MAX_RECORD_OVERHEAD + range.encoded_len() as usize,
-                })
-                .sum(),
-        };
-        (FRAME_LEN + records) as u64
-    }
+/// Returns an upper bound for the length of the log frame of `batch`, in bytes.
+pub(super) fn frame_bound(batch: &Batch) -> u64 {
+    // Each record has a tag, two lengths of at most five bytes each, and a checksum.
+    const MAX_RECORD_OVERHEAD: usize = 1 + 2 * 5 + CHECK_LEN;
+    let record_bound = |op: &Op| match op {
+        Op::Put { key, value } => MAX_RECORD_OVERHEAD + key.len() + value.len(),
+        Op::Delete { key } => MAX_RECORD_OVERHEAD + key.len(),
+        Op::DeleteRange { range } => MAX_RECORD_OVERHEAD + range.encoded_len() as usize,
+    };
+    (FRAME_LEN + batch.ops().iter().map(record_bound).sum::<usize>()) as u64
 }
 
 impl EngineInner {
-    /// Applies the changes of `work` as one batch: updates the index, and queues a frame that the
-    /// committer will write to the log. Returns the position of the batch.
-    pub(super) fn apply(&self, writer: &mut Writer, work: WriteInput<'_>) -> Seq {
+    /// Applies `batch`: updates the index, and queues a frame that the committer will write to the
+    /// log. Returns the position of the batch.
+    pub(super) fn apply(&self, writer: &mut Writer, batch: &Batch) -> Seq {
         let seq = self.applied() + 1;
         let mut buffer = std::mem::take(&mut writer.spare);
         buffer.clear();
-        let max_len = work.frame_bound();
+        let max_len = frame_bound(batch);
         buffer.reserve(max_len as usize);
         let frame = FrameWriter::new(buffer, FrameKind::Batch);
 
@@ -102,10 +65,7 @@ impl EngineInner {
             frame,
             changed_keys: 0,
         };
-        match work {
-            WriteInput::Put { key, value } => step.put(key, value),
-            WriteInput::Batch(batch) => step.batch(batch),
-        }
+        step.batch(batch);
         let ApplyStep {
             writer,
             frame,

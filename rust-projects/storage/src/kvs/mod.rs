@@ -89,7 +89,6 @@ use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Instant;
 
-use bytes::Bytes;
 use parking_lot::Mutex;
 
 pub use checkpoint::seal_copy;
@@ -104,7 +103,6 @@ pub use reserve::{Purpose, Reserve};
 pub use segment_list::has_unusable_list;
 pub use verify::verify;
 
-use self::apply::WriteInput;
 use self::cache::Cache;
 use self::clearing::Clearings;
 use self::compaction::Activity;
@@ -122,8 +120,8 @@ use self::snapshot::Registry;
 use self::write::CommitMode;
 use crate::file::{DirLock, FileSystem};
 use crate::{
-    Batch, Checkpoint, Direction, Durability, Engine, EngineKind, Entries, Error, Identity,
-    KeyRange, Keys, Limits, Reader, Result, Seq, Snapshots, SyncPolicy, Usage, WriteStall,
+    Batch, Checkpoint, Durability, Engine, EngineKind, Error, ForwardsReads, Identity, Limits,
+    Reader, Result, Seq, Snapshots, SyncPolicy, WriteStall,
 };
 
 /// A handle to an open log engine. Clones share the engine; dropping the last handle closes the
@@ -468,58 +466,9 @@ impl Drop for Closer {
     }
 }
 
-impl Reader for LogEngine {
-    fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
-        self.visible.get(key)
-    }
-
-    fn multi_get(&self, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>> {
-        self.visible.multi_get(keys)
-    }
-
-    fn contains(&self, key: &[u8]) -> Result<bool> {
-        self.visible.contains(key)
-    }
-
-    fn value_len(&self, key: &[u8]) -> Result<Option<usize>> {
-        self.visible.value_len(key)
-    }
-
-    fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
-        self.visible.scan(range, direction)
-    }
-
-    fn scan_keys(&self, range: &KeyRange, direction: Direction) -> Keys<'_> {
-        self.visible.scan_keys(range, direction)
-    }
-
-    fn value_lens(&self, range: &KeyRange) -> Result<Vec<(Bytes, usize)>> {
-        self.visible.value_lens(range)
-    }
-
-    fn nth_key(
-        &self,
-        range: &KeyRange,
-        direction: Direction,
-        skipped: usize,
-    ) -> Result<Option<Bytes>> {
-        self.visible.nth_key(range, direction, skipped)
-    }
-
-    fn count_keys(&self, range: &KeyRange) -> Result<u64> {
-        self.visible.count_keys(range)
-    }
-
-    fn counts_fast(&self) -> bool {
-        self.visible.counts_fast()
-    }
-
-    fn approximate_size(&self, range: &KeyRange) -> Result<u64> {
-        self.visible.approximate_size(range)
-    }
-
-    fn usage(&self, column: u8) -> Result<Usage> {
-        self.visible.usage(column)
+impl ForwardsReads for LogEngine {
+    fn reader(&self) -> &(impl Reader + ?Sized) {
+        &*self.visible
     }
 }
 
@@ -536,12 +485,8 @@ impl Engine for LogEngine {
         if batch.is_empty() {
             Ok(())
         } else {
-            self.shared.write(WriteInput::Batch(batch))
+            self.shared.write(batch)
         }
-    }
-
-    fn put(&self, key: &[u8], value: &[u8]) -> Result<()> {
-        self.shared.write(WriteInput::Put { key, value })
     }
 }
 
@@ -565,7 +510,7 @@ impl Durability for LogEngine {
         if batch.is_empty() {
             return Ok(self.shared.applied());
         }
-        self.shared.submit(WriteInput::Batch(batch))
+        self.shared.submit(batch)
     }
 
     fn write_stall(&self) -> Option<WriteStall> {

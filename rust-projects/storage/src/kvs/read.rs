@@ -5,7 +5,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::cache::{self, Allowance};
-use super::format::put_len;
 use super::index::{Scan, ScanItem, Version, Visibility};
 use super::read_ahead::FullScan;
 use super::segment::{Segment, segment_path};
@@ -242,12 +241,6 @@ impl Reader for View {
 
     fn counts_fast(&self) -> bool {
         true
-    }
-
-    fn approximate_size(&self, range: &KeyRange) -> Result<u64> {
-        let scan = self.shared.scan(range, Direction::Forward, self.at());
-        let sizes = scan.map(|item| put_len(item.key.len(), item.version.value_len().unwrap_or(0)));
-        Ok(sizes.sum())
     }
 
     fn usage(&self, column: u8) -> Result<Usage> {

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use parking_lot::MutexGuard;
 
-use super::apply::WriteInput;
+use super::apply::{frame_bound, put_key_bytes};
 use super::format::{FRAME_LEN, HEADER_LEN};
 use super::invariant::invariant;
 use super::pending::{LogTask, PendingFrame, Ring};
@@ -13,7 +13,7 @@ use super::read::{Position, View};
 use super::reserve::Purpose;
 use super::segment::Segment;
 use super::shared::{Committer, EngineInner};
-use crate::{Error, Result, Seq, SyncPolicy};
+use crate::{Batch, Error, Result, Seq, SyncPolicy};
 
 /// Minimum length in bytes of a frame whose buffer is reused after the write. Large allocations are
 /// slow.
@@ -36,38 +36,38 @@ pub(super) enum CommitMode {
 }
 
 impl EngineInner {
-    /// Applies `work` and returns its position, without waiting for the disk.
-    pub(super) fn submit(self: &Arc<Self>, work: WriteInput<'_>) -> Result<Seq> {
-        work.check(&self.options.limits)?;
+    /// Applies `batch` and returns its position, without waiting for the disk.
+    pub(super) fn submit(self: &Arc<Self>, batch: &Batch) -> Result<Seq> {
+        self.options.limits.check(batch)?;
 
         let purpose = match self.options.shared_reserve {
             Some(_) => Purpose::Essential,
-            None => work.purpose(),
+            None => Purpose::of(batch),
         };
-        match self.submit_as(purpose, work) {
-            Err(Error::DiskFull { .. }) if purpose < Purpose::Deletion && self.shrinks(work) => {
-                self.submit_as(Purpose::Deletion, work)
+        match self.submit_as(purpose, batch) {
+            Err(Error::DiskFull { .. }) if purpose < Purpose::Deletion && self.shrinks(batch) => {
+                self.submit_as(Purpose::Deletion, batch)
             }
             result => result,
         }
     }
 
-    /// Returns whether `work` is a batch that removes more than it adds. Reads only the index.
-    fn shrinks(self: &Arc<Self>, work: WriteInput<'_>) -> bool {
+    /// Returns whether `batch` removes more than it adds. Reads only the index.
+    fn shrinks(self: &Arc<Self>, batch: &Batch) -> bool {
         let latest = View {
             shared: Arc::clone(self),
             position: Position::Applied,
         };
-        matches!(work, WriteInput::Batch(batch) if batch.shrinks(&latest))
+        batch.shrinks(&latest)
     }
 
-    /// Applies `work`. On a full disk, uses as much of the reserve as `purpose` allows.
-    fn submit_as(&self, purpose: Purpose, work: WriteInput<'_>) -> Result<Seq> {
+    /// Applies `batch`. On a full disk, uses as much of the reserve as `purpose` allows.
+    fn submit_as(&self, purpose: Purpose, batch: &Batch) -> Result<Seq> {
         if !self.reserve.admits(purpose) {
             self.refill_reserve(purpose)?;
         }
 
-        let max_len = work.frame_bound();
+        let max_len = frame_bound(batch);
         loop {
             // Check under the lock, because `finish` may have closed the log during the wait.
             let mut writer = self.writer.lock();
@@ -89,9 +89,9 @@ impl EngineInner {
             }
 
             if self.is_compaction_behind(writer.census.size()) && self.options.background {
-                self.extend_stall(&mut writer, work.put_key_bytes());
+                self.extend_stall(&mut writer, put_key_bytes(batch));
             }
-            return Ok(self.poisoning_on_panic(|| self.apply(&mut writer, work)));
+            return Ok(self.poisoning_on_panic(|| self.apply(&mut writer, batch)));
         }
     }
 
@@ -298,9 +298,9 @@ impl EngineInner {
         Ok(())
     }
 
-    /// Applies `work` and waits until its changes are as durable as the [`SyncPolicy`] promises.
-    pub(super) fn write(self: &Arc<Self>, work: WriteInput<'_>) -> Result<()> {
-        let seq = self.submit(work)?;
+    /// Applies `batch` and waits until its changes are as durable as the [`SyncPolicy`] promises.
+    pub(super) fn write(self: &Arc<Self>, batch: &Batch) -> Result<()> {
+        let seq = self.submit(batch)?;
         self.wait_for(seq)?;
         self.wait_for_compaction();
         Ok(())

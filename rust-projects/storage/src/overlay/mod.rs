@@ -485,12 +485,6 @@ impl Reader for Overlay<'_> {
         self.below.counts_fast()
     }
 
-    fn approximate_size(&self, range: &KeyRange) -> Result<u64> {
-        let values = self.changes.values_in(range, Direction::Forward);
-        let pending: usize = values.map(|(key, value)| key.len() + value.len()).sum();
-        Ok(self.below.approximate_size(range)? + pending as u64)
-    }
-
     fn usage(&self, column: u8) -> Result<Usage> {
         let known = self.usage.borrow().get(&column).copied();
         let usage = known.map_or_else(|| self.count(column), Ok)?;

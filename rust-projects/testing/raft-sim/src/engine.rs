@@ -13,8 +13,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use storage::{
-    Batch, Direction, Durability, Engine, EngineKind, Entries, KeyRange, Limits, MemoryEngine,
-    Reader, Result, Seq, Snapshots, SyncPolicy,
+    Batch, Durability, Engine, EngineKind, ForwardsReads, Limits, MemoryEngine, Reader, Result,
+    Seq, Snapshots, SyncPolicy,
 };
 
 use replica::{Staging, StateEngine, StateWriter};
@@ -157,21 +157,9 @@ impl SimEngine {
     }
 }
 
-impl Reader for SimEngine {
-    fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
-        self.live.get(key)
-    }
-
-    fn multi_get(&self, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>> {
-        self.live.multi_get(keys)
-    }
-
-    fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
-        self.live.scan(range, direction)
-    }
-
-    fn approximate_size(&self, range: &KeyRange) -> Result<u64> {
-        self.live.approximate_size(range)
+impl ForwardsReads for SimEngine {
+    fn reader(&self) -> &(impl Reader + ?Sized) {
+        &self.live
     }
 }
 

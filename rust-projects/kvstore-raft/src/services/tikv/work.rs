@@ -198,10 +198,6 @@ impl Reader for Metered<'_> {
         self.meter
             .count_all(keys, |key| key.len().saturating_sub(SHORT_KEY_BYTES))
     }
-
-    fn approximate_size(&self, range: &KeyRange) -> storage::Result<u64> {
-        self.view.approximate_size(range)
-    }
 }
 
 #[cfg(test)]

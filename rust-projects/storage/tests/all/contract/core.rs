@@ -25,7 +25,6 @@ macro_rules! tests {
             batch_beyond_a_limit_is_refused_and_changes_nothing,
             readers_never_see_a_part_of_a_batch,
             concurrent_writes_are_all_stored,
-            approximate_size_of_a_range_is_within_a_factor_of_two,
         );
     };
 }
@@ -146,8 +145,6 @@ pub(crate) fn scans_support_every_kind_of_bound_in_both_directions<S: Subject>()
             .filter(|key| range.contains(key))
             .map(|key| (key.to_vec(), [key, b"!"].concat()))
             .collect();
-        let size = engine.approximate_size(&range).unwrap();
-        assert_eq!(size == 0, expected.is_empty(), "{range:?}");
         for direction in [Direction::Forward, Direction::Reverse] {
             assert_eq!(pairs(&engine, &range, direction), expected, "{range:?}");
             let expected_keys: Vec<_> = expected.iter().map(|(key, _)| key).collect();
@@ -331,27 +328,4 @@ pub(crate) fn concurrent_writes_are_all_stored<S: Subject>() {
         }
     });
     assert_eq!(all(&engine).len(), 200);
-}
-
-pub(crate) fn approximate_size_of_a_range_is_within_a_factor_of_two<S: Subject>() {
-    let (_dir, engine) = fresh::<S>();
-    assert_eq!(engine.approximate_size(&KeyRange::all()).unwrap(), 0);
-    let mut batch = Batch::new();
-    for number in 0..8000_u64 {
-        batch.put(number.to_be_bytes().to_vec(), vec![1; 100]);
-    }
-    engine.write(&batch).unwrap();
-    let range = |from: u64, to: u64| {
-        KeyRange::half_open(from.to_be_bytes().to_vec(), to.to_be_bytes().to_vec())
-    };
-    for (range, count) in [(KeyRange::all(), 8000), (range(1000, 5000), 4000)] {
-        let size = engine.approximate_size(&range).unwrap();
-        let exact = count * 108;
-        assert!(
-            (exact / 2..=exact * 2).contains(&size),
-            "{size} against {exact}"
-        );
-    }
-    let never_held = range(1 << 40, 1 << 50);
-    assert_eq!(engine.approximate_size(&never_held).unwrap(), 0);
 }

@@ -75,7 +75,6 @@ pub(crate) fn snapshot_supports_every_kind_of_read<S: Subject<Engine: Snapshots>
     let reverse = pairs(&*snapshot, &range, Direction::Reverse);
     assert_eq!(reverse[0], (b"a".to_vec(), b"1".to_vec()));
     assert_eq!(reverse.len(), 2);
-    assert!(snapshot.approximate_size(&range).unwrap() > 0);
     assert_eq!(snapshot.scan_keys(&range, Direction::Forward).count(), 2);
 }
 

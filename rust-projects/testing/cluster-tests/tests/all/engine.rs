@@ -146,7 +146,6 @@ fn reads_of_a_snapshot_below_the_safe_point_fail() {
         refused(snapshot.scan(&all, direction).find_map(Result::err));
         refused(snapshot.scan_keys(&all, direction).find_map(Result::err));
     }
-    refused(snapshot.approximate_size(&all).err());
     refused(scan.find_map(Result::err));
 
     assert_eq!(get(&engine, b"k").unwrap(), b"new");

@@ -90,8 +90,4 @@ impl Reader for Transaction<'_> {
             Direction::Reverse => Box::new(entries.rev()),
         }
     }
-
-    fn approximate_size(&self, range: &KeyRange) -> storage::Result<u64> {
-        self.engine.approximate_size(range)
-    }
 }

@@ -3,10 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use bytes::Bytes;
-use storage::{
-    Batch, Direction, Engine, EngineKind, Entries, KeyRange, Limits, MemoryEngine, Reader,
-};
+use storage::{Batch, Engine, EngineKind, ForwardsReads, Limits, MemoryEngine, Reader};
 
 /// An engine in memory that accepts a limited number of writes and refuses all later ones. Clones
 /// share the data and the limit.
@@ -38,21 +35,9 @@ impl LimitedEngine {
     }
 }
 
-impl Reader for LimitedEngine {
-    fn get(&self, key: &[u8]) -> storage::Result<Option<Bytes>> {
-        self.engine.get(key)
-    }
-
-    fn multi_get(&self, keys: &[&[u8]]) -> storage::Result<Vec<Option<Bytes>>> {
-        self.engine.multi_get(keys)
-    }
-
-    fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
-        self.engine.scan(range, direction)
-    }
-
-    fn approximate_size(&self, range: &KeyRange) -> storage::Result<u64> {
-        self.engine.approximate_size(range)
+impl ForwardsReads for LimitedEngine {
+    fn reader(&self) -> &(impl Reader + ?Sized) {
+        &self.engine
     }
 }
 

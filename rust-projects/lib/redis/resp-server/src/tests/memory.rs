@@ -70,10 +70,6 @@ impl Reader for CountingReader {
             .map(|n| commands::Database::default().value_key(format!("key:{n:04}").as_bytes()));
         Box::new(keys.filter(move |key| range.contains(key)).map(Ok))
     }
-
-    fn approximate_size(&self, _: &KeyRange) -> Result<u64> {
-        Ok(0)
-    }
 }
 
 /// Returns the last reply to `commands`, and the largest number of values in memory at one time.

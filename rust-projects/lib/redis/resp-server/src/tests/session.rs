@@ -29,10 +29,6 @@ impl Reader for Broken {
     fn scan(&self, _: &KeyRange, _: Direction) -> Entries<'_> {
         Box::new(std::iter::once(Err(error())))
     }
-
-    fn approximate_size(&self, _: &KeyRange) -> storage::Result<u64> {
-        Err(error())
-    }
 }
 
 fn error() -> storage::Error {

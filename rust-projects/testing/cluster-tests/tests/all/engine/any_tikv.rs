@@ -66,8 +66,6 @@ fn scan_with_large_values_respects_the_reply_size_limit() {
     for (found, (_, value)) in found.iter().zip(&expected) {
         assert!(found.as_ref().unwrap() == value);
     }
-    let size = engine.approximate_size(&KeyRange::all()).unwrap();
-    assert_eq!(size, 212 * 4 + 200 + 12_000_000);
     expected.reverse();
     assert!(pairs(&engine, &KeyRange::all(), Direction::Reverse) == expected);
 }

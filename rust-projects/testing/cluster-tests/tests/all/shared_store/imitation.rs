@@ -487,7 +487,7 @@ fn region_errors_are_named_and_keep_routes_that_are_right() {
         let engine = engine_with_timeout(&cluster, 100);
         // If the time limit ends an attempt, the error says only that.
         until(name, || {
-            let error = engine.approximate_size(&KeyRange::all()).unwrap_err();
+            let error = engine.count_keys(&KeyRange::all()).unwrap_err();
             error.to_string().contains(name).then_some(())
         });
         assert_eq!(engine.known_region(b"").is_some(), keeps_route, "{name}");
