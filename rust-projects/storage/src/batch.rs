@@ -1,10 +1,8 @@
 //! Batches: lists of changes that an engine applies atomically.
 
-use std::collections::HashSet;
-
 use bytes::Bytes;
 
-use crate::{Direction, KeyRange, Reader, flatten};
+use crate::{Direction, KeyRange, RangeSet, Reader, flatten};
 
 /// One change in a batch.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -158,25 +156,23 @@ impl Batch {
     }
 }
 
-/// Returns the range deletions of a batch in order, each with its index. If a range is deleted
-/// several times, returns only the last deletion, so that the list is short even for a batch of
-/// many `FLUSHDB` commands.
-pub(crate) fn last_range_deletions(ops: &[Op]) -> Vec<(usize, &KeyRange)> {
-    let mut ranges: Vec<_> = ops.iter().enumerate().rev().filter_map(as_range).collect();
-    if ranges.len() > 1 {
-        let mut seen = HashSet::new();
-        ranges.retain(|&(_, range)| seen.insert(range.as_slices()));
-        ranges.reverse();
+/// Returns the indexes of the changes whose keys a later range deletion removes, in descending
+/// order.
+pub(crate) fn removed_later(ops: &[Op]) -> Vec<usize> {
+    let mut later_ranges = RangeSet::default();
+    let mut removed = Vec::new();
+    for (at, op) in ops.iter().enumerate().rev() {
+        match op {
+            Op::Put { key, .. } | Op::Delete { key } => {
+                if later_ranges.contains(key) {
+                    removed.push(at);
+                }
+            }
+            Op::DeleteRange { range } if later_ranges.covers(range) => removed.push(at),
+            Op::DeleteRange { range } => later_ranges.insert(range),
+        }
     }
-    ranges
-}
-
-/// Returns the index of `op` in its batch and its range, if `op` is a range deletion.
-fn as_range((at, op): (usize, &Op)) -> Option<(usize, &KeyRange)> {
-    match op {
-        Op::DeleteRange { range } => Some((at, range)),
-        Op::Put { .. } | Op::Delete { .. } => None,
-    }
+    removed
 }
 
 impl FromIterator<Op> for Batch {
@@ -234,5 +230,14 @@ mod tests {
             .collect();
         batch.clear();
         assert!(batch.ops.capacity() < 10_000);
+    }
+
+    #[test]
+    fn only_the_last_deletion_of_a_repeated_range_is_applied() {
+        let mut batch = Batch::new();
+        for prefix in [b"a", b"b", b"a"] {
+            batch.delete_range(KeyRange::prefix(prefix));
+        }
+        assert_eq!(removed_later(batch.ops()), [0]);
     }
 }

@@ -2,13 +2,13 @@
 //! whose contract it fulfils. The contract suite in `tests/all/contract/` checks each trait on
 //! every engine that implements it.
 
-use std::ops::Bound;
 use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
 
 use crate::kvs::entry_bytes;
+use crate::range::key_of;
 use crate::{Batch, Direction, EngineKind, Error, KeyRange, Op, Result};
 
 /// Position of a batch in the order of all batches of an engine, counted from 1. 0 means before the
@@ -248,8 +248,8 @@ impl Limits {
                 Op::Put { key, value } => (key.len(), value.len()),
                 Op::Delete { key } => (key.len(), 0),
                 Op::DeleteRange { range } => {
-                    let (start, end) = range.as_slices();
-                    total = total.saturating_add(bound_len(start) + bound_len(end));
+                    let bound_len = |bound| key_of(bound).map_or(0, Bytes::len);
+                    total = total.saturating_add(bound_len(&range.start) + bound_len(&range.end));
                     continue;
                 }
             };
@@ -295,13 +295,6 @@ impl Limits {
         } else {
             Ok(())
         }
-    }
-}
-
-fn bound_len(bound: Bound<&[u8]>) -> usize {
-    match bound {
-        Bound::Included(key) | Bound::Excluded(key) => key.len(),
-        Bound::Unbounded => 0,
     }
 }
 

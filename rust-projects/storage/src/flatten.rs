@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use crate::batch::last_range_deletions;
+use crate::batch::removed_later;
 use crate::{Batch, KeyRange, Keys, Op, Result};
 
 /// Expands `batch` into one entry per key: its new value, or `None` for a deletion. `keys` lists
@@ -18,26 +18,19 @@ pub fn flatten<'a>(
     keys: impl Fn(&KeyRange) -> Keys<'a>,
 ) -> Result<BTreeMap<Bytes, Option<Bytes>>> {
     let mut effect = BTreeMap::new();
-    let ranges = last_range_deletions(batch.ops());
-    let is_last = |at| ranges.binary_search_by_key(&at, |&(at, _)| at).is_ok();
+    let mut removed = removed_later(batch.ops());
 
     for (at, op) in batch.ops().iter().enumerate() {
         match op {
-            Op::Put { key, value } => {
-                effect.insert(key.clone(), Some(value.clone()));
-            }
-            Op::Delete { key } => {
-                effect.insert(key.clone(), None);
-            }
-            Op::DeleteRange { range } if !range.is_empty() && is_last(at) => {
-                for (_, value) in effect.range_mut::<[u8], _>(range.as_slices()) {
-                    *value = None;
-                }
+            _ if removed.pop_if(|next| *next == at).is_some() => {}
+            Op::Put { key, value } => _ = effect.insert(key.clone(), Some(value.clone())),
+            Op::Delete { key } => _ = effect.insert(key.clone(), None),
+            Op::DeleteRange { range } if range.is_empty() => {}
+            Op::DeleteRange { range } => {
                 for key in keys(range) {
                     effect.insert(key?, None);
                 }
             }
-            Op::DeleteRange { .. } => {}
         }
     }
     Ok(effect)
@@ -59,7 +52,7 @@ mod tests {
             Box::new(std::iter::once(Ok(Bytes::from("old"))))
         });
         let values: Vec<_> = effect.unwrap().into_values().collect();
-        assert_eq!(values, [None, None, Some("1".into()), None]);
+        assert_eq!(values, [Some("1".into()), None]);
         assert_eq!(scans.get(), 1);
     }
 }

@@ -11,6 +11,14 @@ pub fn successor(key: &[u8]) -> Vec<u8> {
     [key, &[0]].concat()
 }
 
+/// Returns the key of `bound`, whether it is included or excluded.
+pub(crate) fn key_of<T>(bound: &Bound<T>) -> Option<&T> {
+    match bound {
+        Bound::Included(key) | Bound::Excluded(key) => Some(key),
+        Bound::Unbounded => None,
+    }
+}
+
 /// The direction of a scan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Direction {
@@ -88,14 +96,8 @@ impl KeyRange {
 
     /// Returns the keys of the range that are less than `key`, and the others.
     pub fn split_at(self, key: &Bytes) -> [Self; 2] {
-        let ends_before = match &self.end {
-            Bound::Included(end) | Bound::Excluded(end) => end < key,
-            Bound::Unbounded => false,
-        };
-        let starts_after = match &self.start {
-            Bound::Included(start) | Bound::Excluded(start) => start >= key,
-            Bound::Unbounded => false,
-        };
+        let ends_before = key_of(&self.end).is_some_and(|end| end < key);
+        let starts_after = key_of(&self.start).is_some_and(|start| start >= key);
 
         let [mut lower, mut upper] = [self.clone(), self];
         if !ends_before {
@@ -121,12 +123,9 @@ impl KeyRange {
     /// Returns the number of bytes that both bounds take in a record of the log: a tag for each
     /// bound, and a length and a key for each bound that is not `Unbounded`.
     pub(crate) fn encoded_len(&self) -> u64 {
-        let bound_len = |bound: &Bound<Bytes>| match bound {
-            Bound::Included(key) | Bound::Excluded(key) => {
-                let len = key.len() as u64;
-                1 + varint_len(len) + len
-            }
-            Bound::Unbounded => 1,
+        let bound_len = |bound| {
+            let key_len = key_of(bound).map(|key: &Bytes| key.len() as u64);
+            1 + key_len.map_or(0, |len| varint_len(len) + len)
         };
         bound_len(&self.start) + bound_len(&self.end)
     }

@@ -19,7 +19,7 @@ use super::index::{GROUP, Version};
 use super::invariant::invariant;
 use super::pending::{LogTask, PendingFrame};
 use super::shared::{EngineInner, RangeDeletion, Writer};
-use crate::overlay::RangeSet;
+use crate::batch::removed_later;
 use crate::{Batch, Direction, KeyRange, Op, Seq};
 
 /// Number of keys from which the index is too large for the processor's cache, so that a batch
@@ -313,38 +313,5 @@ fn key_of(op: &Op) -> Option<&[u8]> {
     match op {
         Op::Put { key, .. } | Op::Delete { key } => Some(key),
         Op::DeleteRange { .. } => None,
-    }
-}
-
-/// Returns the indexes of the changes whose keys a later range deletion removes, in descending
-/// order.
-fn removed_later(ops: &[Op]) -> Vec<usize> {
-    let mut later_ranges = RangeSet::default();
-    let mut removed = Vec::new();
-    for (at, op) in ops.iter().enumerate().rev() {
-        match op {
-            Op::Put { key, .. } | Op::Delete { key } => {
-                if later_ranges.contains(key) {
-                    removed.push(at);
-                }
-            }
-            Op::DeleteRange { range } if later_ranges.covers(range) => removed.push(at),
-            Op::DeleteRange { range } => later_ranges.insert(range),
-        }
-    }
-    removed
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_the_last_deletion_of_a_repeated_range_is_applied() {
-        let mut batch = Batch::new();
-        for prefix in [b"a", b"b", b"a"] {
-            batch.delete_range(KeyRange::prefix(prefix));
-        }
-        assert_eq!(removed_later(batch.ops()), [0]);
     }
 }

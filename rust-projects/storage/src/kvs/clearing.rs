@@ -22,7 +22,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 
-use super::index::{ScanPart, Version, Visibility};
+use super::index::{ScanPart, Skip, Version, Visibility};
 use super::shared::{EngineInner, Writer};
 use crate::{Direction, KeyRange, Seq};
 
@@ -168,7 +168,9 @@ impl EngineInner {
     fn clear_column(&self, column: u8, seq: Seq, may_continue: &dyn Fn() -> bool) -> bool {
         let range = KeyRange::prefix(&[column]);
         let newest = Visibility::up_to(Seq::MAX);
-        let values = self.index.scan(&range, Direction::Forward, newest, 0);
+        let values = self
+            .index
+            .scan(&range, Direction::Forward, newest, Skip::default());
         let mut cleared = values.filter(|item| item.version.seq < seq);
 
         // Writers can take the lock while the next keys are collected.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::cache::{self, Allowance};
-use super::index::{Scan, ScanItem, Version, Visibility};
+use super::index::{NodeCounts, Scan, ScanItem, Skip, Version, Visibility};
 use super::read_ahead::FullScan;
 use super::segment::{Segment, segment_path};
 use super::shared::EngineInner;
@@ -65,23 +65,23 @@ impl EngineInner {
     /// Returns the keys in `range` that have a value at `seq`. Only a [`Pin`] keeps their versions.
     #[inline]
     pub(super) fn scan(&self, range: &KeyRange, direction: Direction, seq: Seq) -> Scan<'_> {
-        self.scan_skipping(range, direction, seq, 0)
+        self.scan_skipping(range, direction, seq, Skip::default())
     }
 
-    /// Works like [`EngineInner::scan`] without the first `skipped` keys.
-    fn scan_skipping(
-        &self,
+    /// Works like [`EngineInner::scan`] without the keys of `skip`.
+    fn scan_skipping<'a>(
+        &'a self,
         range: &KeyRange,
         direction: Direction,
         seq: Seq,
-        skipped: u64,
-    ) -> Scan<'_> {
+        skip: Skip<'a>,
+    ) -> Scan<'a> {
         if self.clearings.exist() {
             let parts = self.clearings.divide(range, seq);
-            self.index.scan_parts(parts, direction, skipped)
+            self.index.scan_parts(parts, direction, skip)
         } else {
             let visibility = Visibility::up_to(seq);
-            self.index.scan(range, direction, visibility, skipped)
+            self.index.scan(range, direction, visibility, skip)
         }
     }
 
@@ -156,6 +156,23 @@ impl View {
     fn pin(&self) -> Pin {
         Pin::new(&self.shared, || self.at())
     }
+
+    /// Calls `read` with a scan of `range` without its first `keys` keys.
+    fn skip_keys<T>(
+        &self,
+        range: &KeyRange,
+        direction: Direction,
+        keys: u64,
+        read: impl FnOnce(Scan<'_>) -> T,
+    ) -> T {
+        let pin = match &self.position {
+            Position::Pinned { pin, .. } => pin,
+            Position::Visible | Position::Applied => &self.pin(),
+        };
+        let counts = Some(&pin.counts);
+        let skip = Skip { keys, counts };
+        read(self.shared.scan_skipping(range, direction, pin.seq, skip))
+    }
 }
 
 impl Reader for View {
@@ -224,19 +241,13 @@ impl Reader for View {
         direction: Direction,
         skipped: usize,
     ) -> Result<Option<Bytes>> {
-        let pin = self.pin();
-        let mut scan = self
-            .shared
-            .scan_skipping(range, direction, pin.seq, skipped as u64);
-        Ok(scan.next().map(|item| item.key))
+        let first = |mut scan: Scan<'_>| scan.next().map(|item| item.key);
+        Ok(self.skip_keys(range, direction, skipped as u64, first))
     }
 
     fn count_keys(&self, range: &KeyRange) -> Result<u64> {
-        let pin = self.pin();
-        let scan = self
-            .shared
-            .scan_skipping(range, Direction::Forward, pin.seq, u64::MAX);
-        Ok(scan.count_skipped())
+        let count = |scan: Scan<'_>| scan.count_skipped();
+        Ok(self.skip_keys(range, Direction::Forward, u64::MAX, count))
     }
 
     fn counts_fast(&self) -> bool {
@@ -274,6 +285,7 @@ impl Reader for View {
 pub(super) struct Pin {
     pub(super) shared: Arc<EngineInner>,
     pub(super) seq: Seq,
+    counts: NodeCounts,
 }
 
 impl Pin {
@@ -282,6 +294,7 @@ impl Pin {
         Self {
             shared: Arc::clone(shared),
             seq,
+            counts: NodeCounts::default(),
         }
     }
 

@@ -10,7 +10,7 @@
 //! 3. `committer`, `rotation`, `listed`
 //! 4. `writer`, the lock of the [`Reserve`]
 //! 5. `syncing`, a slot of the [`Ring`], a node of the [`Index`]
-//! 6. the lock of the [`Registry`]
+//! 6. the lock of the [`Registry`], that of a snapshot's cached counts
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -326,14 +326,9 @@ impl EngineInner {
         if segment == writer.active.id() {
             writer.add_live(-(len as i64));
         } else {
-            self.add_live(segment, -(len as i64));
+            let subtract = |it: &Segment| it.live.fetch_sub(len as i64, Ordering::Relaxed);
+            self.segments.with(segment, subtract);
         }
-    }
-
-    pub(super) fn add_live(&self, segment: u32, bytes: i64) {
-        self.segments.with(segment, |segment| {
-            segment.live.fetch_add(bytes, Ordering::Relaxed)
-        });
     }
 
     /// Makes background work skip `segment` for some time if `error` shows that it is damaged, so

@@ -15,6 +15,7 @@ use std::ops::Bound;
 use bytes::Bytes;
 
 use super::Overlay;
+use crate::range::key_of;
 use crate::{Direction, KeyRange, Result};
 
 /// Maximum number of changes in a range that is counted without halving it.
@@ -213,11 +214,4 @@ fn corrected_key_at(
     overlay
         .below
         .nth_key(&range, Direction::Forward, rank as usize)
-}
-
-fn key_of(bound: &Bound<Bytes>) -> Option<&Bytes> {
-    match bound {
-        Bound::Included(key) | Bound::Excluded(key) => Some(key),
-        Bound::Unbounded => None,
-    }
 }

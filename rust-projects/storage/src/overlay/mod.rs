@@ -136,8 +136,7 @@ impl PendingChanges {
         let bounds = range.as_slices();
         self.values.range::<[u8], _>(bounds).next().is_some()
             || self.deleted_keys.range::<[u8], _>(bounds).next().is_some()
-            || (!self.deleted_ranges.is_empty()
-                && self.deleted_ranges.parts_of(range).next().is_some())
+            || self.deleted_ranges.overlaps(range)
     }
 
     /// Returns the changed keys and the bounds of the deleted ranges that are in `range`, unsorted.

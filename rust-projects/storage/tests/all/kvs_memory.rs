@@ -52,7 +52,7 @@ fn charged(engine: &LogEngine) -> u64 {
 
 #[test]
 fn index_allocates_no_more_than_its_keys_are_charged() {
-    for key_len in [5, 24, 47, 231, 232, 300] {
+    for key_len in [5, 24, 47, 260, 487, 488, 600] {
         let disk = FaultFs::new();
         let pool = Arc::default();
         let engine = support::open_with(options(&disk, &pool)).unwrap();

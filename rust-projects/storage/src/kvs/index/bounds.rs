@@ -1,6 +1,5 @@
 //! The separator keys of an inner node.
 
-use std::cmp::Ordering;
 use std::ops;
 use std::sync::Arc;
 
@@ -9,6 +8,7 @@ use bytes::Bytes;
 use super::head::{common_prefix, wide_head_at};
 use crate::KeyRange;
 use crate::pool::block_bytes;
+use crate::range::key_of;
 
 /// Maximum length in bytes of a bound that is stored with the others.
 const MAX_INLINE_BOUND: usize = 256;
@@ -31,13 +31,6 @@ pub(super) struct Bounds {
     bytes: Box<[u8]>,
     /// The long bounds at their indexes, up to the last one. The copies of a node share them.
     long: Box<[Option<Arc<[u8]>>]>,
-}
-
-/// The bounds that a search for a key counts.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Count {
-    Less,
-    LessOrEqual,
 }
 
 /// A bound for a new node.
@@ -77,23 +70,11 @@ fn count_less(heads: &[u128], head: u128) -> usize {
 }
 
 impl Bounds {
-    /// Returns the index of the child whose range contains `key`.
-    #[inline]
-    pub(super) fn child_for(&self, key: &[u8]) -> usize {
-        self.count_below(key, Count::LessOrEqual)
-    }
-
     /// Returns the indexes of the children that can have keys of `range`; at least one.
     pub(super) fn children_within(&self, range: &KeyRange) -> ops::Range<usize> {
-        let first = match &range.start {
-            ops::Bound::Included(key) | ops::Bound::Excluded(key) => self.child_for(key),
-            ops::Bound::Unbounded => 0,
-        };
-        let last = match &range.end {
-            ops::Bound::Included(key) => self.child_for(key),
-            ops::Bound::Excluded(key) => self.count_below(key, Count::Less),
-            ops::Bound::Unbounded => self.heads.len(),
-        };
+        let child_at = |bound: &ops::Bound<Bytes>| key_of(bound).map(|key| self.child_for(key));
+        let first = child_at(&range.start).unwrap_or(0);
+        let last = child_at(&range.end).unwrap_or(self.heads.len());
         first..last.max(first) + 1
     }
 
@@ -132,9 +113,9 @@ impl Bounds {
         Bound::Borrowed(&bounds[start..u32::from_le_bytes(ends[at]) as usize])
     }
 
-    /// Returns the number of bounds below `key`.
+    /// Returns the index of the child whose range contains `key`: the number of bounds up to `key`.
     #[inline]
-    fn count_below(&self, key: &[u8], count: Count) -> usize {
+    pub(super) fn child_for(&self, key: &[u8]) -> usize {
         let len = self.heads.len();
         if len == 0 {
             return 0;
@@ -152,13 +133,13 @@ impl Bounds {
         if self.heads.get(first) != Some(&head) {
             return first;
         }
-        self.count_below_from(first, key, count)
+        self.child_from(first, key)
     }
 
-    /// Continues [`Bounds::count_below`] at bound `first`, which is the first one with the same
+    /// Continues [`Bounds::child_for`] at bound `first`, which is the first one with the same
     /// head as `key`.
     #[inline(never)]
-    fn count_below_from(&self, first: usize, key: &[u8], count: Count) -> usize {
+    fn child_from(&self, first: usize, key: &[u8]) -> usize {
         let head = self.heads[first];
         let same_head = self.heads[first..].partition_point(|&other| other == head);
 
@@ -167,10 +148,10 @@ impl Bounds {
         let mut high = first + same_head;
         while low < high {
             let middle = low.midpoint(high);
-            match self.get(middle).bytes().cmp(key) {
-                Ordering::Less => low = middle + 1,
-                Ordering::Equal if count == Count::LessOrEqual => low = middle + 1,
-                _ => high = middle,
+            if self.get(middle).bytes() <= key {
+                low = middle + 1;
+            } else {
+                high = middle;
             }
         }
         low

@@ -7,8 +7,8 @@ use arc_swap::ArcSwap;
 use super::census::{Census, Size};
 use super::head::common_prefix;
 use super::layout::Newest;
-use super::leaf::{KeyCursor, Leaf, MAX_INLINE_KEY};
-use super::node::{Child, Mid, Summary, Top};
+use super::leaf::{KeyCursor, Leaf, MAX_SHARED};
+use super::node::{Child, Mid, NodeId, Summary, Top};
 use super::version::{Positions, Version};
 use super::{Index, MAX_LEAVES};
 use crate::pool::MemoryPool;
@@ -76,7 +76,7 @@ impl Packer {
         let shared = common_prefix(&self.last_key, key);
         self.leaf.push(key, shared, long_key, newest);
         self.summary.count(None, newest.version);
-        key[..key.len().min(MAX_INLINE_KEY)].clone_into(&mut self.last_key);
+        key[..key.len().min(MAX_SHARED)].clone_into(&mut self.last_key);
     }
 
     fn end_leaf(&mut self) {
@@ -84,6 +84,7 @@ impl Packer {
         self.finished.push(Child {
             leaf: Arc::new(leaf.clone()),
             summary: std::mem::take(&mut self.summary),
+            id: NodeId::default(),
         });
         self.last_key.clear();
     }

@@ -1,14 +1,14 @@
 //! The bytes of a version in a leaf.
 //!
 //! A version is five little-endian numbers, each in as few bytes as it needs (*group varint*; Dean,
-//! WSDM 2009). Most versions take 11 bytes. One that outgrows a field takes a byte or two more, so
+//! WSDM 2009). Most versions take 11 bytes. One that outgrows a field takes up to three bytes more, so
 //! the index has no point at which an old store suddenly needs much more memory.
 
 use super::version::{TOMBSTONE, Version};
 
 /// The possible widths of the fields in bytes: position, segment, offset, length and stale count.
 /// The smallest ones are generous, so that an overwrite rarely has to move the following entries.
-const WIDTHS: [&[u8]; FIELDS] = [&[4, 5, 6, 8], &[2, 3, 4], &[3, 4], &[0, 1, 2, 4], &[1, 4]];
+const WIDTHS: [&[u8]; FIELDS] = [&[4, 5, 8], &[2, 3, 4], &[3, 4], &[0, 1, 4], &[1, 4]];
 const FIELDS: usize = 5;
 /// Maximum length of a version in bytes.
 pub(super) const MAX_LEN: usize = 24;
@@ -26,11 +26,11 @@ struct Fields {
     masks: [u64; FIELDS],
 }
 
-static LAYOUTS: [Fields; 256] = {
+static LAYOUTS: [Fields; 1 << Layout::BITS] = {
     let mut table = [Fields {
         offsets: [0; FIELDS + 1],
         masks: [0; FIELDS],
-    }; 256];
+    }; 1 << Layout::BITS];
 
     let mut layout = 0;
     while layout < table.len() {
@@ -80,9 +80,12 @@ impl Newest {
 
 /// The widths of the fields of a version: a number with one digit for each element of [`WIDTHS`].
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Layout(u8);
+pub(super) struct Layout(pub(super) u8);
 
 impl Layout {
+    /// Number of bits that suffice for all layouts.
+    pub(super) const BITS: u32 = 7;
+
     /// Returns the shortest layout for `newest`.
     #[inline(always)]
     pub(super) fn of(newest: Newest) -> Self {

@@ -30,9 +30,11 @@ use crate::pool::block_bytes;
 
 /// Number of keys at which a leaf is split.
 pub(super) const MAX_KEYS: usize = Slots::BITS as usize;
-/// Maximum length in bytes of a key that is stored in its entry, and of a shared prefix. A longer
-/// key has its own allocation.
-pub(super) const MAX_INLINE_KEY: usize = u8::MAX as usize - layout::MAX_LEN;
+/// Maximum length in bytes of the prefix that a key omits.
+pub(super) const MAX_SHARED: usize = u8::MAX as usize;
+/// Maximum length in bytes of a key that is stored in its entry. A longer key has its own
+/// allocation.
+pub(super) const MAX_INLINE_KEY: usize = (u16::MAX >> Layout::BITS) as usize - layout::MAX_LEN;
 /// Memory of a key besides its entry, in bytes: its slot, and its share of a packed leaf's header
 /// and of the leaf's place in its parent.
 const KEY_OVERHEAD_BYTES: usize = size_of::<Slot>() + 2;
@@ -93,9 +95,8 @@ fn prefetch<T: Copy>(items: &[T]) {
 struct Slot {
     /// See [`code`].
     code: u16,
-    /// Length of the entry in bytes.
-    len: u8,
-    layout: Layout,
+    /// The length of the entry in bytes, followed by the [`Layout::BITS`] of its version.
+    shape: u16,
 }
 
 /// Returns the offset-value code of a key that has `shared` bytes in common with a smaller key, and
@@ -107,6 +108,23 @@ fn code(shared: usize, first: u8) -> u16 {
 }
 
 impl Slot {
+    #[inline]
+    fn new(code: u16, len: usize, layout: Layout) -> Self {
+        let shape = (len as u16) << Layout::BITS | u16::from(layout.0);
+        Self { code, shape }
+    }
+
+    /// Returns the length of the entry in bytes.
+    #[inline]
+    fn len(self) -> usize {
+        usize::from(self.shape >> Layout::BITS)
+    }
+
+    #[inline]
+    fn layout(self) -> Layout {
+        Layout((self.shape % (1 << Layout::BITS)) as u8)
+    }
+
     #[inline]
     fn shared(self) -> usize {
         usize::from(self.code >> 8)
@@ -120,7 +138,7 @@ impl Slot {
     /// Returns the number of key bytes in the entry.
     #[inline]
     fn rest_len(self) -> usize {
-        usize::from(self.len) - self.layout.len()
+        self.len() - self.layout().len()
     }
 }
 
@@ -198,12 +216,12 @@ impl Leaf {
         let gap = |place, shared_before, shared_after: usize| Gap {
             place,
             shared_before,
-            shared_after: shared_after.min(MAX_INLINE_KEY),
+            shared_after: shared_after.min(MAX_SHARED),
         };
 
         loop {
-            if shared == MAX_INLINE_KEY {
-                place = self.bisect_long_keys(place, key);
+            if shared == MAX_SHARED {
+                place = self.bisect_similar_keys(place, key);
             }
 
             let wanted = code(shared, key.get(shared).copied().unwrap_or(0));
@@ -224,7 +242,7 @@ impl Leaf {
             match stored.get(common).cmp(&key.get(known + common)) {
                 Ordering::Equal => return Ok(place),
                 Ordering::Greater => return Err(gap(place, shared, known + common)),
-                Ordering::Less => shared = MAX_INLINE_KEY.min(known + common),
+                Ordering::Less => shared = MAX_SHARED.min(known + common),
             }
             place = self.next(place);
         }
@@ -233,12 +251,23 @@ impl Leaf {
     /// Passes the keys from `place` on that are smaller than `key`, and that share so many bytes
     /// with it that their codes do not tell them apart.
     #[cold]
-    fn bisect_long_keys(&self, place: Place, key: &[u8]) -> Place {
-        let slots = self.slots[place.slot..].iter();
-        let similar = slots.take_while(|slot| slot.shared() == MAX_INLINE_KEY);
-        let similar = &self.long_keys[self.long_index(place.slot)..][..similar.count()];
+    fn bisect_similar_keys(&self, place: Place, key: &[u8]) -> Place {
+        let is_similar = |place: &Place| self.slots[place.slot].shared() == MAX_SHARED;
+        let similar = Vec::from_iter(self.places().skip(place.slot).take_while(is_similar));
 
-        let smaller = similar.partition_point(|long| **long < *key);
+        let tail = key[MAX_SHARED..].split_first();
+        let smaller = similar.partition_point(|&place| {
+            let slot = self.slots[place.slot];
+            match self.long_key(place.slot) {
+                Some(long) => long[MAX_SHARED..].split_first() < tail,
+                None => {
+                    Some((
+                        &slot.first(),
+                        &self.entries[place.start..][..slot.rest_len()],
+                    )) < tail
+                }
+            }
+        });
         (0..smaller).fold(place, |place, _| self.next(place))
     }
 
@@ -278,7 +307,7 @@ impl Leaf {
     pub(super) fn newest(&self, place: Place) -> Newest {
         let slot = self.slots[place.slot];
         let bytes = &self.entries[place.start + slot.rest_len()..];
-        slot.layout.read(bytes, self.is_live(place.slot))
+        slot.layout().read(bytes, self.is_live(place.slot))
     }
 
     /// Returns the newest version at or before `seq` of the key at `place`.
@@ -323,7 +352,7 @@ impl Leaf {
     fn next(&self, place: Place) -> Place {
         Place {
             slot: place.slot + 1,
-            start: place.start + usize::from(self.slots[place.slot].len),
+            start: place.start + self.slots[place.slot].len(),
         }
     }
 
@@ -409,21 +438,20 @@ impl Leaf {
     pub(super) fn overwrite(&mut self, place: Place, newest: Newest) {
         let slot = self.slots[place.slot];
         let start = place.start + slot.rest_len();
-        let old = start..start + slot.layout.len();
-        let fits = slot.layout.holds(newest);
+        let old = start..start + slot.layout().len();
+        let fits = slot.layout().holds(newest);
         if fits && self.is_live(place.slot) == newest.version.is_put() {
-            return slot.layout.write(newest, &mut self.entries[old]);
+            return slot.layout().write(newest, &mut self.entries[old]);
         }
 
         self.set_live(place.slot, false);
         let layout = if fits {
-            slot.layout
+            slot.layout()
         } else {
             Layout::of(newest)
         };
         layout.write(newest, self.splice(old, layout.len()));
-        self.slots[place.slot].len = (slot.rest_len() + layout.len()) as u8;
-        self.slots[place.slot].layout = layout;
+        self.slots[place.slot] = Slot::new(slot.code, slot.rest_len() + layout.len(), layout);
         self.set_live(place.slot, newest.version.is_put());
     }
 
@@ -445,14 +473,14 @@ impl Leaf {
         }
 
         // The next key takes over the bytes that it has shared with this key alone.
-        let entry = place.start..place.start + usize::from(removed.len);
+        let entry = place.start..place.start + removed.len();
         match self.slots.get(at).copied() {
             Some(next) if next.shared() > removed.shared() && self.long_key(at).is_none() => {
                 let len = next.shared() - removed.shared();
                 let taken = self.splice(entry, len);
                 taken[..len - 1].copy_from_slice(&key[removed.shared() + 1..next.shared()]);
                 taken[len - 1] = next.first();
-                self.slots[at].len += len as u8;
+                self.slots[at] = Slot::new(next.code, next.len() + len, next.layout());
             }
             _ => _ = self.splice(entry, 0),
         }
@@ -486,8 +514,8 @@ impl Leaf {
                 dropped = gap.shared_after - next.shared();
                 self.entries[start + dropped - 1]
             };
-            self.slots[at].code = code(gap.shared_after, first);
-            self.slots[at].len -= dropped as u8;
+            let code = code(gap.shared_after, first);
+            self.slots[at] = Slot::new(code, next.len() - dropped, next.layout());
         }
 
         for slots in [&mut self.live, &mut self.long] {
@@ -512,11 +540,7 @@ impl Leaf {
         layout.write(newest, &mut entry[rest.len()..]);
 
         let first = key.get(gap.shared_before).copied().unwrap_or(0);
-        let slot = Slot {
-            code: code(gap.shared_before, first),
-            len: entry.len() as u8,
-            layout,
-        };
+        let slot = Slot::new(code(gap.shared_before, first), entry.len(), layout);
         reserve_block(&mut self.slots, 1);
         self.slots.insert(at, slot);
         self.set_live(at, newest.version.is_put());
@@ -578,7 +602,7 @@ impl Leaf {
                     long_bytes: self.own_block_bytes(at) as u64,
                 };
                 visit(column, key);
-                shared = MAX_INLINE_KEY;
+                shared = MAX_SHARED;
             }
         }
     }
@@ -593,7 +617,7 @@ impl Leaf {
 
         let shared_between = |from: usize, to: usize| {
             let slots = self.slots[from + 1..=to].iter();
-            slots.fold(MAX_INLINE_KEY, |least, slot| least.min(slot.shared()))
+            slots.fold(MAX_SHARED, |least, slot| least.min(slot.shared()))
         };
         let previous = (self.live & below(slot)).checked_ilog2();
         let shared_before = previous.map_or(0, |previous| shared_between(previous as usize, slot));
@@ -630,7 +654,7 @@ impl Leaf {
             Some(long) => long_key_bytes(long.len()),
             None => self.slots[slot].shared() - shared,
         };
-        KEY_OVERHEAD_BYTES + usize::from(self.slots[slot].len) + key_bytes
+        KEY_OVERHEAD_BYTES + self.slots[slot].len() + key_bytes
     }
 }
 
@@ -778,7 +802,7 @@ impl KeyCursor {
     /// Moves to `slot` in the same `leaf`.
     #[inline]
     pub(super) fn move_to(&mut self, leaf: &Leaf, slot: usize) {
-        if slot == self.place.slot + 1 && leaf.slots[slot].shared() < MAX_INLINE_KEY {
+        if slot == self.place.slot + 1 {
             self.place = leaf.next(self.place);
             self.decode(leaf, self.place, MAX_INLINE_KEY);
             return;
@@ -788,7 +812,7 @@ impl KeyCursor {
         let mut distance = 0;
         let mut unchanged = MAX_INLINE_KEY;
         for [before, after] in passed.array_windows() {
-            distance += usize::from(before.len);
+            distance += before.len();
             unchanged = unchanged.min(after.shared());
         }
         let start = if slot > self.place.slot {
@@ -806,7 +830,7 @@ impl KeyCursor {
                 missing_end = self.decode(leaf, source, missing_end);
             } else {
                 source.slot -= 1;
-                source.start -= usize::from(leaf.slots[source.slot].len);
+                source.start -= leaf.slots[source.slot].len();
             }
         }
     }

@@ -22,7 +22,7 @@
 //!
 //! Counting a range, or finding the key of a given rank, reads one summary for each middle node in
 //! the range (about 10,000 keys), two middle nodes and two leaves. A reader at an earlier position
-//! also reads the leaves that have changed since.
+//! also reads each leaf that has changed since, but only once: see [`NodeCounts`].
 //!
 //! # How a split stays invisible
 //!
@@ -56,8 +56,9 @@ pub(super) use self::head::head;
 use self::layout::Newest;
 pub(crate) use self::leaf::entry_bytes;
 use self::leaf::{Leaf, MAX_KEYS};
+pub(super) use self::node::NodeCounts;
 use self::node::{Child, Mid, Summary, Top};
-pub(super) use self::scan::{Scan, ScanItem, ScanPart};
+pub(super) use self::scan::{Scan, ScanItem, ScanPart, Skip};
 pub(super) use self::version::{Positions, Version, Visibility};
 use crate::Seq;
 

@@ -1,18 +1,19 @@
 //! The two levels of inner nodes. Each node knows how many values are below each of its children,
 //! which makes the index an *order statistic tree*.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 
 use bytes::Bytes;
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 
 use super::bounds::Bounds;
 use super::census::Size;
 use super::head::common_prefix;
-use super::leaf::{KeyCursor, Leaf};
+use super::leaf::{KeyCursor, Leaf, Slots};
 use super::version::{Version, Visibility};
 use crate::Seq;
 use crate::pool::block_bytes;
@@ -105,11 +106,53 @@ impl From<Summary> for SharedSummary {
     }
 }
 
+/// The identity of a node, which is never reused. Keys move only to new nodes, so the number of
+/// values that a snapshot sees below one ID never changes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct NodeId(u64);
+
+impl Default for NodeId {
+    fn default() -> Self {
+        static NEXT: AtomicU64 = AtomicU64::new(0);
+        Self(NEXT.fetch_add(1, Relaxed))
+    }
+}
+
+/// The numbers of values that one snapshot sees in nodes that have changed since it was taken.
+/// Without this cache, each of its rank queries would read all changed leaves again.
+#[derive(Debug, Default)]
+pub(in crate::kvs) struct NodeCounts(Mutex<BTreeMap<NodeId, u64>>);
+
+impl NodeCounts {
+    pub(super) fn of_mid(&self, mid: &Mid, visibility: Visibility) -> u64 {
+        let of_child = |child: &Child| {
+            let summarised = child.summary.shown(visibility);
+            summarised.unwrap_or_else(|| self.of_leaf(child, visibility))
+        };
+        self.cached(mid.id, || mid.children.iter().map(of_child).sum())
+    }
+
+    pub(super) fn of_leaf(&self, child: &Child, visibility: Visibility) -> u64 {
+        let shown = || child.leaf.shown(Slots::MAX, visibility);
+        self.cached(child.id, || shown().count_ones().into())
+    }
+
+    fn cached(&self, id: NodeId, count: impl FnOnce() -> u64) -> u64 {
+        if let Some(&known) = self.0.lock().get(&id) {
+            return known;
+        }
+        let count = count();
+        self.0.lock().insert(id, count);
+        count
+    }
+}
+
 /// A leaf in its parent. The writer copies the leaf before a change if a scan holds it too.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Child {
     pub(super) leaf: Arc<Leaf>,
     pub(super) summary: Summary,
+    pub(super) id: NodeId,
 }
 
 /// Returns the shortest byte string that is greater than the keys of `left`, and at most the first
@@ -129,6 +172,7 @@ pub(super) struct Mid {
     pub(super) children: Vec<Child>,
     /// The memory of the node and its leaves.
     pub(super) size: Size,
+    id: NodeId,
 }
 
 impl Mid {
@@ -138,6 +182,7 @@ impl Mid {
             bounds: Bounds::default(),
             children: vec![Child::default()],
             size: Size::default(),
+            id: NodeId::default(),
         };
         mid.size = mid.size_of(0..1);
         if !children.is_empty() {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::leaf::{KeyCursor, Leaf, Slots, below};
-use super::node::{Child, Summary};
+use super::node::{Child, NodeCounts};
 use super::{Index, Version, Visibility};
 use crate::{Direction, KeyRange};
 
@@ -24,6 +24,14 @@ pub(in crate::kvs) struct ScanPart {
     pub(in crate::kvs) visibility: Visibility,
 }
 
+/// The first keys of a scan, which it passes without returning them.
+#[derive(Debug, Clone, Copy, Default)]
+pub(in crate::kvs) struct Skip<'a> {
+    pub(in crate::kvs) keys: u64,
+    /// The cache for the scan's position.
+    pub(in crate::kvs) counts: Option<&'a NodeCounts>,
+}
+
 /// An iterator over the keys that have a value. It holds one leaf at a time, as that was when the
 /// scan reached it, and no lock.
 #[derive(Debug)]
@@ -34,8 +42,8 @@ pub(in crate::kvs) struct Scan<'a> {
     leaf: Option<LeafView>,
     /// The ranges after the current one, the last one first.
     later: Vec<ScanPart>,
-    /// Number of keys that are still to be skipped.
-    skipped: u64,
+    /// The keys that are still to be skipped.
+    skip: Skip<'a>,
 }
 
 /// The keys of a leaf that a scan has yet to return.
@@ -51,32 +59,26 @@ struct LeafView {
 }
 
 impl Index {
-    /// Returns the keys of `range` that have a value, without the first `skipped` of them.
-    pub(in crate::kvs) fn scan(
-        &self,
+    /// Returns the keys of `range` that have a value, except those of `skip`.
+    pub(in crate::kvs) fn scan<'a>(
+        &'a self,
         range: &KeyRange,
         direction: Direction,
         visibility: Visibility,
-        skipped: u64,
-    ) -> Scan<'_> {
-        let mut scan = Scan {
-            index: self,
-            direction,
-            leaf: None,
-            later: Vec::new(),
-            skipped,
-        };
+        skip: Skip<'a>,
+    ) -> Scan<'a> {
+        let mut scan = self.scan_parts(Vec::new(), direction, skip);
         scan.seek(range, visibility);
         scan
     }
 
     /// Works like [`Index::scan`] for `parts`, which must be in ascending order.
-    pub(in crate::kvs) fn scan_parts(
-        &self,
+    pub(in crate::kvs) fn scan_parts<'a>(
+        &'a self,
         mut parts: Vec<ScanPart>,
         direction: Direction,
-        skipped: u64,
-    ) -> Scan<'_> {
+        skip: Skip<'a>,
+    ) -> Scan<'a> {
         if direction == Direction::Forward {
             parts.reverse();
         }
@@ -85,7 +87,7 @@ impl Index {
             direction,
             leaf: None,
             later: parts,
-            skipped,
+            skip,
         }
     }
 }
@@ -94,7 +96,7 @@ impl Scan<'_> {
     /// Returns the number of keys in the range of a scan that was to skip `u64::MAX` of them.
     pub(in crate::kvs) fn count_skipped(mut self) -> u64 {
         while self.next_leaf() {}
-        u64::MAX - self.skipped
+        u64::MAX - self.skip.keys
     }
 
     /// Moves to the first leaf that has a key of `range` which is not skipped.
@@ -106,16 +108,19 @@ impl Scan<'_> {
         let mids = top.bounds.children_within(range);
         for mid_at in in_order(mids.clone(), direction) {
             let edges = Edges::BOTH.of_child(mid_at, &mids);
-            if self.passes(top.summaries[mid_at].load(), edges, visibility) {
+            let values = top.summaries[mid_at].load().shown(visibility);
+            let count = |counts: &NodeCounts| counts.of_mid(&top.mids[mid_at].read(), visibility);
+            if self.passes(values, count, edges) {
                 continue;
             }
 
             let mid = top.mids[mid_at].read();
             let leaves = mid.bounds.children_within(range);
             for leaf_at in in_order(leaves.clone(), direction) {
-                let Child { leaf, summary } = &mid.children[leaf_at];
+                let child @ Child { leaf, summary, .. } = &mid.children[leaf_at];
                 let edges = edges.of_child(leaf_at, &leaves);
-                if self.passes(*summary, edges, visibility) {
+                let values = summary.shown(visibility);
+                if self.passes(values, |counts| counts.of_leaf(child, visibility), edges) {
                     continue;
                 }
 
@@ -126,12 +131,12 @@ impl Scan<'_> {
                 if edges.has_end {
                     slots &= leaf.slots_until(end);
                 }
-                let shown = match summary.shown(visibility) {
+                let shown = match values {
                     Some(_) => slots & leaf.live(),
                     None => leaf.shown(slots, visibility),
                 };
 
-                if let Some(remaining) = self.skip(shown) {
+                if let Some(remaining) = self.skip_slots(shown) {
                     let end = match direction {
                         Direction::Forward => (!edges.has_end).then(|| range.end.clone()),
                         Direction::Reverse => (!edges.has_start).then(|| range.start.clone()),
@@ -149,13 +154,20 @@ impl Scan<'_> {
         }
     }
 
-    /// Skips all keys of a node if its `summary` is enough for that, and returns whether it did.
+    /// Skips all keys of a node if their number is enough for that, and returns whether it did.
+    /// `values` is this number if the node's summary has it; otherwise `count` can find it.
     #[inline]
-    fn passes(&mut self, summary: Summary, edges: Edges, visibility: Visibility) -> bool {
+    fn passes(
+        &mut self,
+        values: Option<u64>,
+        count: impl FnOnce(&NodeCounts) -> u64,
+        edges: Edges,
+    ) -> bool {
         let is_inside = !edges.has_start && !edges.has_end;
-        match summary.shown(visibility) {
-            Some(values) if values == 0 || (is_inside && values <= self.skipped) => {
-                self.skipped -= values;
+        let counts = self.skip.counts.filter(|_| is_inside && self.skip.keys > 0);
+        match values.or_else(|| counts.map(count)) {
+            Some(values) if values == 0 || (is_inside && values <= self.skip.keys) => {
+                self.skip.keys -= values;
                 true
             }
             _ => false,
@@ -164,13 +176,13 @@ impl Scan<'_> {
 
     /// Skips keys of `slots`, and returns the others if there are any.
     #[inline]
-    fn skip(&mut self, mut slots: Slots) -> Option<Slots> {
-        if self.skipped > 0 && self.skipped >= slots.count_ones().into() {
-            self.skipped -= u64::from(slots.count_ones());
+    fn skip_slots(&mut self, mut slots: Slots) -> Option<Slots> {
+        if self.skip.keys > 0 && self.skip.keys >= slots.count_ones().into() {
+            self.skip.keys -= u64::from(slots.count_ones());
             return None;
         }
 
-        for _ in 0..std::mem::take(&mut self.skipped) {
+        for _ in 0..std::mem::take(&mut self.skip.keys) {
             take_first(&mut slots, self.direction);
         }
         (slots != 0).then_some(slots)

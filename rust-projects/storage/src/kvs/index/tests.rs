@@ -1,3 +1,4 @@
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -5,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::Bytes;
 use proptest::prelude::*;
 
-use super::leaf::MAX_INLINE_KEY;
+use super::leaf::{MAX_INLINE_KEY, MAX_SHARED};
 use super::*;
 use crate::pool::{MemoryPool, Part};
 use crate::{Direction, KeyRange};
@@ -21,6 +22,8 @@ struct Fixture {
     seq: Seq,
     model: Model,
     snapshots: BTreeMap<Seq, Model>,
+    /// The cache of each reader.
+    counts: RefCell<BTreeMap<Seq, NodeCounts>>,
 }
 
 impl Fixture {
@@ -42,6 +45,7 @@ impl Fixture {
             seq: 1,
             model,
             snapshots: BTreeMap::new(),
+            counts: RefCell::default(),
         }
     }
 
@@ -126,9 +130,13 @@ impl Fixture {
             let within = model.iter().filter(|(key, _)| range.contains(key));
             let mut expected = Vec::from_iter(within.map(|(key, version)| (key.clone(), *version)));
 
+            let mut caches = self.counts.borrow_mut();
+            let counts = Some(&*caches.entry(seq).or_default());
+
             for direction in [Direction::Forward, Direction::Reverse] {
                 let visibility = Visibility::up_to(seq);
-                let scan = |skipped| self.index.scan(range, direction, visibility, skipped);
+                let skip = |keys| Skip { keys, counts };
+                let scan = |keys| self.index.scan(range, direction, visibility, skip(keys));
                 assert_eq!(scan(u64::MAX).count_skipped(), expected.len() as u64);
 
                 let found = scan(skipped as u64).map(|item| (item.key, item.version));
@@ -212,6 +220,36 @@ fn many_keys_are_added_and_removed_in_any_order() {
 }
 
 #[test]
+fn snapshot_counts_a_changed_leaf_only_once() {
+    const KEYS: u32 = 50_000;
+    let mut fixture = Fixture::with_keys((0..KEYS).map(numbered));
+    let visibility = Visibility::up_to(fixture.seq);
+    let counts = NodeCounts::default();
+    let count = |index: &Index| {
+        let skip = Skip {
+            keys: u64::MAX,
+            counts: Some(&counts),
+        };
+        let scan = index.scan(&KeyRange::all(), Direction::Forward, visibility, skip);
+        scan.count_skipped()
+    };
+
+    // A count always reads the leaves at the ends of its range, so these stay unchanged.
+    let changed = Vec::from_iter((1000..KEYS - 1000).step_by(50).map(numbered));
+    fixture.snapshot();
+    changed.iter().for_each(|key| fixture.put(key, 5));
+    assert_eq!(count(&fixture.index), u64::from(KEYS));
+
+    // Let the leaves drop the snapshot's versions. Reading one again would give too low a count.
+    fixture.snapshots.clear();
+    for key in changed.iter().cycle().take(10 * changed.len()) {
+        fixture.put(key, 5);
+    }
+    assert_eq!(fixture.index.get(&changed[0], || visibility.seq), None);
+    assert_eq!(count(&fixture.index), u64::from(KEYS));
+}
+
+#[test]
 fn ascending_and_descending_keys_fill_their_leaves() {
     for key in [numbered, |number| numbered(20_000 - number)] {
         for (before, after) in [(1, 1), (0, 110), (110, 0)] {
@@ -228,7 +266,10 @@ fn ascending_and_descending_keys_fill_their_leaves() {
 
 #[test]
 fn keys_may_share_more_than_a_leaf_can_omit() {
-    for len in MAX_INLINE_KEY - 3..MAX_INLINE_KEY + 2 {
+    for len in [MAX_SHARED, MAX_INLINE_KEY]
+        .into_iter()
+        .flat_map(|max| max - 3..max + 2)
+    {
         let mut fixture = Fixture::with_keys([]);
         for number in 0..300 {
             fixture.put(&format!("{}{number:03}", "p".repeat(len)).into(), 5);
@@ -359,7 +400,11 @@ fn summaries_count_for_snapshots_and_during_a_clearing() {
     let all = KeyRange::all();
     let scan = |skipped| {
         let index = &fixture.index;
-        index.scan(&all, Direction::Forward, visibility, skipped)
+        let skip = Skip {
+            keys: skipped,
+            counts: None,
+        };
+        index.scan(&all, Direction::Forward, visibility, skip)
     };
     assert_eq!(scan(u64::MAX).count_skipped(), 50_000);
     assert_eq!(scan(30_000).next().unwrap().key, numbered(80_000));
@@ -392,7 +437,12 @@ fn concurrent_readers_see_all_that_was_set_before() {
                 );
             }
             let visibility = Visibility::up_to(seq);
-            let scan = index.scan(&KeyRange::all(), Direction::Forward, visibility, u64::MAX);
+            let counts = NodeCounts::default();
+            let skip = Skip {
+                keys: u64::MAX,
+                counts: Some(&counts),
+            };
+            let scan = index.scan(&KeyRange::all(), Direction::Forward, visibility, skip);
             assert_eq!(scan.count_skipped(), seq);
         }
     });
@@ -434,8 +484,14 @@ enum Step {
 /// Returns runs of empty, short, barely inline, barely long and very long keys, which share all of
 /// their prefix or none.
 fn run() -> impl Strategy<Value = Run> {
-    let around_limit = MAX_INLINE_KEY - 3..MAX_INLINE_KEY + 2;
-    let len = prop_oneof![8 => 0..3_usize, 1 => Just(20), 6 => around_limit, 1 => Just(65_000)];
+    let around = |limit: usize| limit - 3..limit + 2;
+    let len = prop_oneof![
+        8 => 0..3_usize,
+        1 => Just(20),
+        5 => around(MAX_SHARED),
+        5 => around(MAX_INLINE_KEY),
+        1 => Just(65_000),
+    ];
     let prefix = (prop::sample::select(&[0, 1, 255][..]), len);
     let count = prop_oneof![1..4_u16, 1..300_u16];
     let first = prop_oneof![0..3_u16, 0..300_u16];
