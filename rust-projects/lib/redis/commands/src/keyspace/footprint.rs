@@ -105,7 +105,8 @@ impl Footprint {
                 all = all + reader.usage(database.column(column))?;
             }
             let weight = |usage: &Usage| u128::from(usage.key_bytes + usage.keys * ENTRY_BYTES);
-            let share = u128::from(all.index_bytes) * weight(records) / weight(&all).max(1);
+            let total = weight(&all).max(1);
+            let share = (u128::from(all.index_bytes) * weight(records) + total / 2) / total;
             records.index_bytes = records.index_bytes.min(share as u64);
         }
         Ok(self)
