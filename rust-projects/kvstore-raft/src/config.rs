@@ -196,8 +196,12 @@ impl CommonSettings {
                 config.election_timeout.as_millis()
             ),
             format!("--max-memory={}", clients.max_memory),
-            format!("--max-data-size={}", clients.max_data_size),
+            format!("--max-data-size={}", clients.data_limit_bytes()),
             format!("--max-memory-policy={}", clients.max_memory_policy.name()),
+            format!(
+                "--notify-keyspace-events={}",
+                clients.notify_keyspace_events.unwrap_or_default()
+            ),
             format!("--max-script-size={}", clients.max_script_size),
             format!("--max-script-time-ms={}", clients.max_script_time_ms),
             format!("--emulate-cluster={}", is_set(clients.emulate_cluster)),

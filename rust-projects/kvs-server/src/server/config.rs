@@ -41,9 +41,9 @@ pub struct Args {
     #[arg(long, value_name = "ENGINE", value_parser = engine_parser())]
     pub engine: Option<EngineKind>,
 
-    /// Data directory, created if missing
-    #[arg(long, alias = "dir", value_name = "DIR", default_value = "kvs-data")]
-    pub data_dir: PathBuf,
+    /// Data directory, created if missing [default: kvs-data]
+    #[arg(long, alias = "dir", value_name = "DIR")]
+    pub data_dir: Option<PathBuf>,
 
     /// Experimental: keep the data in a cluster that several servers can share. Needs the
     /// build of `cargo xtask install`
@@ -145,6 +145,8 @@ pub struct Config {
     pub store_test: Option<StoreTest>,
     /// The data directory.
     pub data_dir: PathBuf,
+    /// The directory in which Redis, given the same options, would look for its data.
+    pub redis_dir: PathBuf,
     /// When writes are synced to the disk.
     pub sync: SyncPolicy,
     /// Size of the engine's cache in MiB; `None` for its share of the memory budget.
@@ -199,7 +201,8 @@ impl Config {
             collects_garbage: args.store_gc,
             store_timeout: Duration::from_secs(args.store_timeout),
             store_test: None,
-            data_dir: args.data_dir.clone(),
+            data_dir: args.data_dir.clone().unwrap_or_else(|| "kvs-data".into()),
+            redis_dir: args.data_dir.clone().unwrap_or_else(|| ".".into()),
             sync: match args.sync {
                 Sync::Always => SyncPolicy::Always,
                 Sync::Interval => {

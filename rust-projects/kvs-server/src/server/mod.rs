@@ -16,13 +16,14 @@ mod remote;
 use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::task::Poll;
 use std::time::Duration;
 
 use executor::{Readers, RunningScripts};
 use resp_server::http::Monitored;
-use resp_server::{Backend, Client, Clients, Server};
+use resp_server::{Backend, Client, Clients, RedisFiles, Server};
 use storage::EngineKind;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
@@ -45,7 +46,18 @@ pub enum ServerError {
     #[error(
         "{} belongs to a node of a cluster: start it with kvs-node, or pass another --data-dir", .0.display()
     )]
-    NodeDirectory(std::path::PathBuf),
+    NodeDirectory(PathBuf),
+    /// The store is new, and there is data of Redis that it should get first.
+    #[error(
+        "the server would start empty beside the data of Redis: {files}\nTo start empty, pass another --data-dir. To move the data in, stop Redis and run:\n{}",
+        files.copy_commands(data_dir)
+    )]
+    RedisData {
+        /// The files of Redis.
+        files: RedisFiles,
+        /// The data directory.
+        data_dir: PathBuf,
+    },
     /// The options or the data directory need a Cargo feature that this build does not have.
     #[error(
         "this kvs-server was built without the engine `{0}`: run `cargo xtask install{option}` in the repository, and use the kvs-server that it installs",

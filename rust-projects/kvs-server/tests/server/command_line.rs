@@ -6,9 +6,9 @@ use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixStream;
 use std::process::{Command, Output};
 
-use test_support::{Process, assert_failure, private_file, stderr, stdout, until};
+use test_support::{Process, Server, assert_failure, private_file, stderr, stdout, until};
 
-use crate::harness::{CLIENT, SERVER, client, engines, in_memory, on_disk, run, start};
+use crate::harness::{CLIENT, SERVER, client, command, engines, in_memory, on_disk, run, start};
 
 fn server(flags: &[&str]) -> Output {
     Command::new(SERVER).args(flags).output().unwrap()
@@ -286,4 +286,60 @@ fn data_directory_that_another_user_has_prepared_is_refused() {
         let message = stderr(&output);
         assert!(message.contains("belongs to user 12345"), "{message}");
     }
+}
+
+#[test]
+fn keyspace_events_can_be_turned_on_at_the_start() {
+    let (server, _dir) = in_memory(&["--notify-keyspace-events=K$"]);
+    server.play(
+        "
+        a1 SUBSCRIBE __keyspace@0__:route => ...
+        a2 SET route shop
+        a1 => *3 message __keyspace@0__:route set
+        ",
+    );
+}
+
+#[test]
+fn new_store_does_not_start_beside_the_data_of_redis() {
+    for (file, option, advice) in [
+        ("dump.rdb", "", "--from ./dump.rdb --to kvs-data"),
+        (
+            "a b/6379.rdb",
+            "--dir=a b",
+            "--from 'a b/6379.rdb' --to 'a b'",
+        ),
+        (
+            "appendonly.aof",
+            "--dir=.",
+            "--appendfilename appendonly.aof",
+        ),
+        ("log/appendonly.aof.manifest", "", "--appenddirname log"),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join(file);
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        std::fs::write(&path, "REDIS").unwrap();
+
+        // The first attempt creates the store, which does not change the second one.
+        for _ in 0..2 {
+            let mut server = command(SERVER, dir.path(), "--port=0");
+            server.args(Some(option).filter(|option| !option.is_empty()));
+            assert_failure(&server.output().unwrap(), 1, advice);
+        }
+
+        let elsewhere = command(SERVER, dir.path(), "--data-dir=new");
+        assert_eq!(Server::start(elsewhere).keys(), 0);
+    }
+}
+
+#[test]
+fn store_that_was_written_starts_beside_the_data_of_redis() {
+    let (server, dir) = on_disk(&[]);
+    server.call(&["SET", "key", "value"]);
+    server.call(&["FLUSHALL"]);
+    server.kill();
+
+    std::fs::write(dir.path().join("dump.rdb"), "REDIS").unwrap();
+    assert_eq!(start(dir.path(), &[]).keys(), 0);
 }

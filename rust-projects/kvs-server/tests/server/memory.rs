@@ -150,10 +150,33 @@ fn budget_never_charges_values() {
 }
 
 #[test]
+fn cache_with_the_settings_of_redis_evicts_values() {
+    let flags = [
+        "--maxmemory=1mb",
+        "--maxmemory-policy=allkeys-lru",
+        "--sync=never",
+    ];
+    let (server, _dir) = on_disk(&flags);
+    server.wait_for_log("limit on the data: 1 MiB");
+
+    let value = "x".repeat(100_000);
+    for key in 0..100 {
+        assert_eq!(server.call(&["SET", &key.to_string(), &value]), Reply::OK);
+    }
+    assert_eq!(server.keys(), 10);
+}
+
+#[test]
 fn memory_usage_of_all_keys_adds_up_to_the_limit() {
     for policy in ["noeviction", "allkeys-lru", "volatile-lru"] {
         let policy = format!("--max-memory-policy={policy}");
-        let (server, _dir) = on_disk(&["--max-memory=500kb", "--sync=never", &policy]);
+        let flags = [
+            "--max-memory=500kb",
+            "--max-data-size=0",
+            "--sync=never",
+            &policy,
+        ];
+        let (server, _dir) = on_disk(&flags);
         let mut client = server.connect();
         for number in 10_000..20_000 {
             test_support::call(
@@ -170,14 +193,15 @@ fn memory_usage_of_all_keys_adds_up_to_the_limit() {
             panic!("{usage:?}");
         };
 
-        // Writes with a TTL may use the reserve of workers.
+        // Writes with a TTL may use the reserve of workers. The share of each record is rounded to
+        // whole bytes, of about 20.
         let limit = server.info("maxmemory");
-        for total in [
-            (bytes * server.keys()).cast_unsigned(),
-            server.info("used_memory"),
+        for (total, percents) in [
+            ((bytes * server.keys()).cast_unsigned(), 96..=107),
+            (server.info("used_memory"), 99..=104),
         ] {
             assert!(
-                (99..=104).contains(&(100 * total / limit)),
+                percents.contains(&(100 * total / limit)),
                 "{policy}: {total}"
             );
         }

@@ -74,7 +74,7 @@ fn listed_connection_can_be_killed() {
 
 #[test]
 fn slowlog_keeps_the_latest_slow_commands() {
-    let (server, _dir) = in_memory(&["--slowlog-ms=0"]);
+    let (server, _dir) = in_memory(&["--slowlog-log-slower-than=0", "--slowlog-max-len=100"]);
     let port = server.addr.port();
     ask(port, &["SET", "long", &"x".repeat(200)]);
     exchange(port, "AUTH s3cret\nAUHT s3cret\nQUIT\n");
@@ -87,7 +87,7 @@ fn slowlog_keeps_the_latest_slow_commands() {
     for _ in 0..130 {
         call(&mut client, &["GET", "other"]);
     }
-    assert_eq!(call(&mut client, &["SLOWLOG", "LEN"]), Reply::Integer(128));
+    assert_eq!(call(&mut client, &["SLOWLOG", "LEN"]), Reply::Integer(100));
     assert!(!exchange(port, "SLOWLOG RESET\nSLOWLOG GET\nQUIT\n").contains("other"));
 }
 
@@ -308,4 +308,23 @@ fn server_is_a_redis_cluster_in_all_replies_or_in_none() {
             assert_eq!(replies.contains(sign), !flags.is_empty(), "{sign}");
         }
     }
+}
+
+#[test]
+#[ignore = "needs root"]
+fn full_disk_is_logged_once() {
+    let dir = tempfile::tempdir().unwrap();
+    let Ok(_disk) = test_support::SmallDisk::mount(dir.path(), 16) else {
+        return test_support::skip("no disk can be mounted");
+    };
+    let command = crate::harness::command(crate::harness::SERVER, dir.path(), "");
+    let mut server = test_support::Server::start(command);
+
+    let value = "x".repeat(100_000);
+    let replies = (0..200).map(|key| server.call(&["SET", &key.to_string(), &value]));
+    assert!(replies.filter(|reply| *reply != Reply::OK).count() > 1);
+
+    server.terminate();
+    server.wait_for_log("has stopped");
+    assert_eq!(server.log().matches("the disk is full").count(), 1);
 }

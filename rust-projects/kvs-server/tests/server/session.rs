@@ -206,7 +206,11 @@ fn a_silent_connection_is_closed_after_the_idle_timeout() {
 
 #[test]
 fn server_evicts_unused_keys_above_the_memory_limit() {
-    let (server, _dir) = on_disk(&["--max-memory=8kb", "--max-memory-policy=allkeys-lru"]);
+    let (server, _dir) = on_disk(&[
+        "--max-memory=8kb",
+        "--max-data-size=0",
+        "--max-memory-policy=allkeys-lru",
+    ]);
     let mut watcher = server.raw();
     watcher.ask(b"MSET hot 1 cold 1\r\nWATCH cold\r\n", b"+OK\r\n+OK\r\n");
     let pipeline: String = (0..500)

@@ -33,6 +33,12 @@ pub enum DataDirError {
         .0.display()
     )]
     ServerData(PathBuf),
+    /// The directory is new, and has the data of Redis.
+    #[error(
+        "the cluster would start empty beside the data of Redis: {0}\nStart it with another --data-dir. To move the data in, then stop Redis and run:\n{commands}",
+        commands = .0.copy_commands("redis://NODE_HOST:PORT")
+    )]
+    RedisData(resp_server::RedisFiles),
     /// The directory has a format that this version cannot read.
     #[error(
         "{} was written by an older kvs-node, and was not changed. Start the old cluster with the old program, and a new cluster with empty directories; then run `kvs-admin copy --from redis://OLD_HOST:PORT --to redis://NEW_HOST:PORT`. This copies only the keys of Redis clients",

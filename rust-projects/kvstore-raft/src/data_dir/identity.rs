@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use raft::NodeId;
+use resp_server::RedisFiles;
 use storage::file::{FileSystem, RealFs};
 
 use super::error::DataDirError;
@@ -95,6 +96,9 @@ impl Identity {
         let Some(found) = Self::read(dir)? else {
             if storage::Identity::read(&RealFs, dir)?.is_some() {
                 return Err(DataDirError::ServerData(dir.clone()));
+            }
+            if let Some(files) = RedisFiles::find(dir).filter(|_| config.join.is_none()) {
+                return Err(DataDirError::RedisData(files));
             }
             storage::file::refuse_partial_copy(&RealFs, dir)?;
             // The identity is written before the log is created. So if there is a log, the identity

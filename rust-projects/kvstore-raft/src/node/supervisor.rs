@@ -103,17 +103,6 @@ impl Supervisor {
         }
     }
 
-    /// Returns a warning if the data in `reader` exceeds the memory budget. A budget that
-    /// CONFIG SET has stored there overrides the option.
-    fn budget_warning(&self, reader: &dyn storage::Reader) -> Option<String> {
-        let settings = self.inbox.redis_clients().get()?.settings();
-        let stored = |name: &[u8]| commands::stored_settings::read(reader, name);
-        settings
-            .stored_data(stored)
-            .memory_limit?
-            .budget_warning(reader)
-    }
-
     /// Opens the replica, connects it to its peers, and runs it until it stops or fails.
     fn run_replica(&self, ever_applied: &mut Index) -> Result<Stop, NodeError> {
         let config = &self.config;
@@ -135,8 +124,9 @@ impl Supervisor {
             );
         }
 
-        if let Some(warning) = self.budget_warning(replica.machine().engine().latest()) {
-            tracing::warn!("{warning}");
+        if let Some(clients) = self.inbox.redis_clients().get() {
+            let reader = replica.machine().engine().latest();
+            clients.settings().log_limits(reader);
         }
 
         let shared = self.shared.clone();

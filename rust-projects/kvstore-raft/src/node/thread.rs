@@ -268,6 +268,9 @@ impl Node {
             };
         }
         self.step(Event::Space(space))?;
+        if let Some(clients) = self.inbox.redis_clients().get() {
+            clients.settings().follow_disk(|| self.states.stats());
+        }
 
         let headroom = self.replica.headroom();
         if !self.is_disk_full && headroom < LITTLE_HEADROOM {

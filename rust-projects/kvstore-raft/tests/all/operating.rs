@@ -12,8 +12,8 @@ use test_support::{Cluster, connect, size, until, wait_until};
 
 use crate::cluster::{Hints, assert_repaired, damage_value};
 use crate::support::{
-    EXIT_FATAL, EXIT_MISUSE, EXIT_NO_MEMBER, block_on, operator, prepare_cluster, start_cluster,
-    token,
+    EXIT_FATAL, EXIT_MISUSE, EXIT_NO_MEMBER, block_on, kvs_node, operator, prepare_cluster,
+    start_cluster, token,
 };
 
 /// Returns the number of keys that [`fill`] writes.
@@ -344,4 +344,14 @@ fn first_node_of_a_grown_cluster_repairs_its_state() {
     cluster.stop(1);
     damage_value(&cluster, 1, Hints::Remove);
     assert_repaired(&mut cluster, 1);
+}
+
+#[test]
+fn new_cluster_does_not_start_beside_the_data_of_redis() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("dump.rdb"), "REDIS").unwrap();
+
+    let arguments = "run --id=1 --data-dir=. --port=0 --peer-addr=127.0.0.1:0";
+    let output = kvs_node(dir.path(), arguments).output().unwrap();
+    test_support::assert_failure(&output, EXIT_FATAL, "copy --from ./dump.rdb --to redis://");
 }

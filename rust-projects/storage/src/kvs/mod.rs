@@ -18,7 +18,7 @@
 //! # Limits
 //!
 //! Every key is in memory. It occupies about 17 bytes in addition to the part that it does not
-//! share with the previous key. A key of more than 231 bytes shares nothing, and occupies about 80
+//! share with the previous key. A key of more than 487 bytes shares nothing, and occupies about 80
 //! bytes more than its length. For key sets larger than memory use the engine `fjall`.
 //!
 //! # How it works
@@ -231,6 +231,7 @@ impl LogEngine {
             deleted_key_bytes,
             segments: segments.len(),
             disk_bytes: segments.iter().map(|segment| segment.size()).sum(),
+            available_bytes: shared.options.files.space(&shared.dir).available,
             live_bytes: segments.iter().map(|segment| segment.live_bytes()).sum(),
             applied: shared.applied(),
             acknowledged: shared.visible(),

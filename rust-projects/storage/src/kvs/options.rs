@@ -134,6 +134,8 @@ pub struct Stats {
     pub segments: usize,
     /// Total size of all segments in bytes.
     pub disk_bytes: u64,
+    /// Free space on the disk, in bytes.
+    pub available_bytes: u64,
     /// Total size in bytes of the records that are not superseded.
     pub live_bytes: u64,
     /// Position of the last batch applied.

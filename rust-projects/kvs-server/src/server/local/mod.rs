@@ -91,6 +91,7 @@ impl Data for Store {
             &config.data_dir,
             options.with_sync(config.sync),
         )?;
+        open::refuse_to_hide_redis_data(&*opened.engine, config)?;
         Self::new(opened, config, clients)
     }
 
@@ -136,16 +137,14 @@ impl Store {
         let engine = opened.engine;
         if engine.kind() != EngineKind::Kvs {
             let options = &config.clients;
-            if options.max_memory_policy != Policy::NoEviction || options.max_data_size != 0 {
+            if options.max_memory_policy != Policy::NoEviction || options.data_limit_bytes() != 0 {
                 return Err(ServerError::Eviction(engine.kind()));
             }
             clients.settings().forbid_memory_limit();
         }
 
-        let limit = clients.settings().data().memory_limit;
-        if let Some(warning) = limit.and_then(|limit| limit.budget_warning(engine.latest())) {
-            tracing::warn!("{warning}");
-        }
+        clients.settings().log_limits(engine.latest());
+        clients.settings().follow_disk(&opened.stats);
 
         let time = ClockUpdater::resume(Arc::clone(&engine))?;
         let local =
@@ -200,16 +199,19 @@ impl Store {
         guard
     }
 
-    /// Commits writes, removes expired keys and follows the wall clock. This task must run as long
-    /// as clients are served.
+    /// Commits writes, removes expired keys, and follows the wall clock and the disk space. This
+    /// task must run as long as clients are served.
     pub(super) async fn maintain(self: Arc<Self>) {
         tokio::spawn(Arc::clone(&self.host.committer).relay());
 
         let mut ticks = time::interval(EXPIRY_INTERVAL);
         ticks.set_missed_tick_behavior(time::MissedTickBehavior::Delay);
         loop {
-            // On a busy server, take twice as much time as the other tasks.
             let mut turn_ends = ticks.tick().await;
+            let settings = self.host.clients.settings();
+            settings.follow_disk(&self.host.engine_stats);
+
+            // On a busy server, take twice as much time as the other tasks.
             while self.expire_some().await {
                 let now = time::Instant::now();
                 if now >= turn_ends {

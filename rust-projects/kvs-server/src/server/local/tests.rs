@@ -73,9 +73,10 @@ impl TestServer {
         engine: LogEngine,
         options: &'static [&'static str],
     ) -> Self {
+        let measured = engine.clone();
         let opened = open::OpenEngine {
             engine: served,
-            stats: Box::new(|| None),
+            stats: Box::new(move || Some(measured.stats())),
             checkpoint: None,
             memory: None,
         };
@@ -464,6 +465,26 @@ fn queue_can_be_drained_on_a_full_disk() {
         while LockedStore::new(&server.store).expire(Reads::MayWait) == Some(true) {}
         assert_eq!(call(client, &format!("{push} again")), Reply::Integer(1));
     }
+}
+
+#[test]
+fn cache_evicts_before_its_disk_is_full() {
+    let disk = FaultFs::new();
+    disk.set_capacity(Some(1 << 20));
+    let engine = open_engine(&disk, SyncPolicy::Never);
+    let server = TestServer::start_on(disk, engine, &["--max-memory-policy=volatile-lru"]);
+    let mut client = server.client();
+    let mut set = |key: usize, options: &str| {
+        let reply = call(&mut client, &format!("SET {key} {key:05000} {options}"));
+        assert_eq!(reply, Reply::OK, "{key}");
+        server.engine.maintain().unwrap();
+    };
+
+    (0..1000).for_each(|key| set(key, "EX 9999"));
+    assert!(server.store.host.evicted_keys.get() > 800);
+
+    // Keys that cannot be evicted may take more than the share of a cache.
+    (1000..1145).for_each(|key| set(key, ""));
 }
 
 #[test]

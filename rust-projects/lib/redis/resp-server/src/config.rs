@@ -2,11 +2,12 @@
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::str::FromStr;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use command_line::secrets::Secret;
-use commands::ScriptLimits;
 use commands::eviction::Policy;
+use commands::{KeyspaceEvents, ScriptLimits};
 use tokio_rustls::TlsAcceptor;
 
 use crate::{Address, MemoryBudget, Reloading, tls};
@@ -91,23 +92,37 @@ pub struct ClientOptions {
     #[arg(help_heading = "Memory")]
     pub max_client_memory_mib: Option<u32>,
 
-    /// Minimum duration of the commands that SLOWLOG shows, in milliseconds
-    #[arg(long, value_name = "MS", default_value_t = Self::default().slowlog_ms)]
+    /// Minimum duration of the commands that SLOWLOG shows, in microseconds; -1 for none
+    #[arg(long, value_name = "MICROS", default_value_t = Self::default().slowlog_log_slower_than)]
+    #[arg(allow_negative_numbers = true, value_parser = clap::value_parser!(i64).range(-1..))]
     #[arg(help_heading = "Monitoring")]
-    pub slowlog_ms: u32,
+    pub slowlog_log_slower_than: i64,
+
+    /// Replaces --slowlog-log-slower-than, in milliseconds. Set-ups from release 0.4 use it
+    #[arg(long, hide = true)]
+    pub slowlog_ms: Option<u32>,
+
+    /// Number of commands that SLOWLOG keeps
+    #[arg(long, value_name = "N", default_value_t = Self::default().slowlog_max_len)]
+    #[arg(help_heading = "Monitoring")]
+    pub slowlog_max_len: u32,
+
+    /// Keyspace events to publish, in Redis's letters, such as KEA for all [default: none]
+    #[arg(long, value_name = "LETTERS", help_heading = "Monitoring")]
+    pub notify_keyspace_events: Option<KeyspaceEvents>,
 
     /// Memory budget of the process, in bytes or with the unit kb, mb or gb; 0 for the memory of
-    /// the container or the machine. It limits the number of keys, but not the values, which
-    /// are on disk
+    /// the container or the machine. It limits the number of keys. The values are on disk, and
+    /// count only with an eviction policy: see --max-data-size
     #[arg(long, alias = "maxmemory", value_name = "SIZE", default_value_t = 0, value_parser = size)]
     #[arg(help_heading = "Memory")]
     pub max_memory: u64,
 
     /// Maximum size of all keys and values, in bytes or with the unit kb, mb or gb; 0 for no
-    /// limit. It bounds the disk space of a cache
-    #[arg(long, value_name = "SIZE", default_value_t = 0, value_parser = size)]
+    /// limit. `auto` means --max-memory if there is an eviction policy, and else no limit
+    #[arg(long, value_name = "SIZE", default_value = "auto")]
     #[arg(help_heading = "Memory")]
-    pub max_data_size: u64,
+    pub max_data_size: DataSize,
 
     /// Eviction policy at --max-memory and --max-data-size: evict nothing (writes fail), the least
     /// recently used keys (LRU), or those that expire first
@@ -143,9 +158,12 @@ impl Default for ClientOptions {
             emulate_cluster: false,
             is_sentinel: false,
             max_client_memory_mib: None,
-            slowlog_ms: 10,
+            slowlog_log_slower_than: 10_000,
+            slowlog_ms: None,
+            slowlog_max_len: 128,
+            notify_keyspace_events: None,
             max_memory: 0,
-            max_data_size: 0,
+            max_data_size: DataSize::Auto,
             max_memory_policy: Policy::default(),
             max_script_size: scripts.text_bytes as u64,
             max_script_time_ms: scripts.time.as_millis() as u32,
@@ -157,6 +175,12 @@ impl ClientOptions {
     /// Returns the memory budget with which the server starts.
     pub fn memory_budget(&self) -> MemoryBudget {
         MemoryBudget::new(self.max_memory)
+    }
+
+    /// Returns the limit on the data with which the server starts, in bytes; 0 for none.
+    pub fn data_limit_bytes(&self) -> u64 {
+        self.max_data_size
+            .bytes(self.max_memory, self.max_memory_policy)
     }
 
     /// Returns the memory budget of all connections together, in bytes.
@@ -237,6 +261,40 @@ impl ClientOptions {
                 "--client-tls-cert and --client-tls-key must be used together: pass all or none"
                     .to_owned(),
             ),
+        }
+    }
+}
+
+/// The setting `max-data-size`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DataSize {
+    /// As in Redis, a cache holds no more data than `maxmemory`. Any other store has no limit.
+    Auto,
+    /// A limit in bytes; 0 for none.
+    Bytes(u64),
+}
+
+impl DataSize {
+    /// Returns the limit in bytes, given the settings `maxmemory` and `maxmemory-policy`; 0 for
+    /// none.
+    #[inline]
+    pub(crate) fn bytes(self, max_memory: u64, policy: Policy) -> u64 {
+        match self {
+            Self::Bytes(bytes) => bytes,
+            Self::Auto if policy == Policy::NoEviction => 0,
+            Self::Auto => max_memory,
+        }
+    }
+}
+
+impl FromStr for DataSize {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        if text.eq_ignore_ascii_case("auto") {
+            Ok(Self::Auto)
+        } else {
+            size(text).map(Self::Bytes)
         }
     }
 }

@@ -293,10 +293,9 @@ impl Clients {
             info.set("Memory", &name, settings.memory().used(part));
         }
 
-        let max_data_size = settings.get(Setting::MaxDataSize).cast_unsigned();
         let policy = settings.show(Setting::MaxMemoryPolicy);
         info.set_memory("maxmemory", settings.memory_budget().bytes);
-        info.set_memory("max_data_size", max_data_size);
+        info.set_memory("max_data_size", settings.data_limit_bytes());
         info.set("Memory", "maxmemory_policy", policy);
     }
 

@@ -79,7 +79,7 @@ use std::str::FromStr;
 
 pub use backend::{Backend, Executed, Refusal};
 pub use clients::{CensusReport, Client, Clients, Memory, Waiters};
-pub use config::{ClientOptions, DEFAULT_ADDR};
+pub use config::{ClientOptions, DEFAULT_ADDR, DataSize};
 pub use coordination::follow_records;
 pub use info::{Info, size_parameters};
 pub use listener::{Address, bind};
@@ -89,6 +89,7 @@ pub use runtime::log::LogThread;
 pub use runtime::memory_budget::{Deployment, MemoryBudget};
 pub use runtime::open_files::{OpenFileLimitError, raise_open_file_limit};
 pub use runtime::process::{ignore_hangup, stop_signal};
+pub use runtime::redis_files::RedisFiles;
 pub use runtime::reloading::Reloading;
 pub use runtime::{connect, http, prometheus, tls};
 pub use server::{Server, StartError};

@@ -3,7 +3,7 @@
 use std::hash::{BuildHasher, RandomState};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,13 +12,18 @@ use commands::{KeyspaceEvents, ScriptLimits};
 use executor::DataSettings;
 use resp::Reply;
 use storage::pool::MemoryPool;
+use storage::{Reader, kvs};
 
-use crate::config::size;
+use crate::config::{DataSize, size};
 use crate::{ClientOptions, Deployment, MemoryBudget, OpenFileLimitError, raise_open_file_limit};
 
-// The defaults of Redis, for settings that have no command-line option.
-const DEFAULT_SLOWLOG_ENTRIES: i64 = 128;
+/// The default of Redis.
 const DEFAULT_LIST_NODE_SIZE: i64 = -2;
+/// The number that stands for [`DataSize::Auto`].
+const AUTO_DATA_SIZE: i64 = -1;
+/// The part of its disk that the data of a cache may take, in percent. The rest is for garbage and
+/// for compaction.
+const DISK_SHARE_PERCENT: u64 = 66;
 /// Length to which the name of a setting is cut, because an error reply quotes it.
 const MAX_NAME_BYTES: usize = 64;
 
@@ -83,12 +88,14 @@ impl Setting {
         match self {
             Self::MaxClients => options.connection_limit().into(),
             Self::MaxMemory => options.max_memory.cast_signed(),
-            Self::MaxDataSize => options.max_data_size.cast_signed(),
+            Self::MaxDataSize => data_size_number(options.max_data_size),
             Self::MaxMemoryPolicy => options.max_memory_policy as i64,
-            Self::SlowlogMicros => i64::from(options.slowlog_ms) * 1000,
-            Self::SlowlogEntries => DEFAULT_SLOWLOG_ENTRIES,
+            Self::SlowlogMicros => options
+                .slowlog_ms
+                .map_or(options.slowlog_log_slower_than, |ms| i64::from(ms) * 1000),
+            Self::SlowlogEntries => options.slowlog_max_len.into(),
             Self::IdleSeconds => options.idle_timeout_s.into(),
-            Self::KeyspaceEvents => 0,
+            Self::KeyspaceEvents => options.notify_keyspace_events.unwrap_or_default().0.into(),
             Self::MaxScriptSize => options.max_script_size.cast_signed(),
             Self::MaxScriptMillis => options.max_script_time_ms.into(),
             Self::ListNodeSize => DEFAULT_LIST_NODE_SIZE,
@@ -110,9 +117,8 @@ impl Setting {
 
         match self {
             Self::MaxClients | Self::MaxScriptMillis => number(1..=u32::MAX.into()),
-            Self::MaxMemory | Self::MaxDataSize | Self::MaxScriptSize => {
-                Ok(size(text)?.cast_signed())
-            }
+            Self::MaxMemory | Self::MaxScriptSize => Ok(size(text)?.cast_signed()),
+            Self::MaxDataSize => Ok(data_size_number(text.parse()?)),
             Self::MaxMemoryPolicy => {
                 let names = Policy::ALL.map(Policy::name);
                 let position = names
@@ -130,6 +136,7 @@ impl Setting {
     pub(crate) fn show(self, value: i64) -> String {
         match self {
             Self::MaxMemoryPolicy => Policy::ALL[value as usize].name().to_owned(),
+            Self::MaxDataSize if value == AUTO_DATA_SIZE => "auto".to_owned(),
             Self::MaxMemory | Self::MaxDataSize | Self::MaxScriptSize => {
                 value.cast_unsigned().to_string()
             }
@@ -152,6 +159,8 @@ pub struct Settings {
     can_evict: AtomicBool,
     is_replicated: AtomicBool,
     memory: Arc<MemoryPool>,
+    /// See [`MemoryLimit::disk_share_bytes`].
+    disk_share_bytes: AtomicU64,
     /// See [`MemoryLimit::seed`].
     lru_seed: u64,
 }
@@ -168,6 +177,7 @@ impl Settings {
             can_evict: true.into(),
             is_replicated: false.into(),
             memory: MemoryPool::new(options.memory_budget().ceilings(Deployment::Standalone)),
+            disk_share_bytes: u64::MAX.into(),
             lru_seed: RandomState::new().hash_one(()),
         }
     }
@@ -236,16 +246,21 @@ impl Settings {
     #[inline]
     fn data_settings(&self, value: impl Fn(Setting) -> i64) -> DataSettings {
         let budget = MemoryBudget::new(value(Setting::MaxMemory).cast_unsigned());
+        let policy = Policy::ALL[value(Setting::MaxMemoryPolicy) as usize];
         let memory_limit = MemoryLimit {
             max: Size {
                 memory: budget.key_bytes(self.deployment()),
-                data: match value(Setting::MaxDataSize).cast_unsigned() {
+                data: match data_limit_bytes(&value) {
                     0 => u64::MAX,
                     bytes => bytes,
                 },
             },
+            disk_share_bytes: match policy {
+                Policy::NoEviction => u64::MAX,
+                _ => self.disk_share_bytes.load(Relaxed),
+            },
             budget_bytes: budget.bytes,
-            policy: Policy::ALL[value(Setting::MaxMemoryPolicy) as usize],
+            policy,
             seed: self.lru_seed,
         };
 
@@ -253,6 +268,44 @@ impl Settings {
             memory_limit: self.can_evict.load(Relaxed).then_some(memory_limit),
             keyspace_events: KeyspaceEvents(value(Setting::KeyspaceEvents) as u16),
             scripts: script_limits(value),
+        }
+    }
+
+    /// Logs the limits that apply to the data in `reader` at the start, and warns if it exceeds
+    /// them. In a cluster, the values that CONFIG SET has stored there override the options.
+    pub fn log_limits(&self, reader: &dyn Reader) {
+        let settings = if self.is_replicated() {
+            self.stored_data(|name| commands::stored_settings::read(reader, name))
+        } else {
+            self.data()
+        };
+
+        if let Some(limit) = settings.memory_limit {
+            tracing::info!("{}", limit.summary());
+            if let Some(warning) = limit.budget_warning(reader) {
+                tracing::warn!("{warning}");
+            }
+        }
+    }
+
+    /// Returns the current limit on the size of the data, in bytes; 0 for none.
+    pub(crate) fn data_limit_bytes(&self) -> u64 {
+        data_limit_bytes(|setting| self.get(setting))
+    }
+
+    /// Lets a cache evict before its disk is full. Call it regularly. It calls `stats` for the
+    /// statistics of the engine only if there is an eviction policy.
+    pub fn follow_disk(&self, stats: impl FnOnce() -> Option<kvs::Stats>) {
+        let is_cache = self.get(Setting::MaxMemoryPolicy) != Policy::NoEviction as i64;
+        let Some(stats) = is_cache.then(stats).flatten() else {
+            return;
+        };
+
+        let capacity = stats.disk_bytes.saturating_add(stats.available_bytes);
+        let share = capacity / 100 * DISK_SHARE_PERCENT;
+        // Each change makes the server measure its data again, so ignore small ones.
+        if share.abs_diff(self.disk_share_bytes.load(Relaxed)) > share / 64 {
+            self.disk_share_bytes.store(share, Relaxed);
         }
     }
 
@@ -433,7 +486,7 @@ impl Settings {
             {
                 Err("eviction needs the engine `kvs`".to_owned())
             }
-            Setting::MaxDataSize if value != 0 && !self.can_evict.load(Relaxed) => {
+            Setting::MaxDataSize if !matches!(value, 0 | AUTO_DATA_SIZE) && !self.can_evict.load(Relaxed) => {
                 Err("a limit on the data needs the engine `kvs`".to_owned())
             }
             // Redis users expect this to limit the data. Local engines at least bound their caches.
@@ -451,11 +504,72 @@ impl Settings {
     }
 }
 
+fn data_size_number(size: DataSize) -> i64 {
+    match size {
+        DataSize::Auto => AUTO_DATA_SIZE,
+        DataSize::Bytes(bytes) => bytes.try_into().unwrap_or(i64::MAX),
+    }
+}
+
+#[inline]
+fn data_limit_bytes(value: impl Fn(Setting) -> i64) -> u64 {
+    let size = u64::try_from(value(Setting::MaxDataSize)).map_or(DataSize::Auto, DataSize::Bytes);
+    let policy = Policy::ALL[value(Setting::MaxMemoryPolicy) as usize];
+    size.bytes(value(Setting::MaxMemory).cast_unsigned(), policy)
+}
+
 #[inline]
 fn script_limits(value: impl Fn(Setting) -> i64) -> ScriptLimits {
     ScriptLimits {
         text_bytes: usize::try_from(value(Setting::MaxScriptSize)).unwrap_or(usize::MAX),
         time: Duration::from_millis(value(Setting::MaxScriptMillis).cast_unsigned()),
         ..ScriptLimits::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn limit_after(settings: &Settings, changes: &'static str) -> MemoryLimit {
+        let args = Vec::from_iter(changes.split(' ').map(Bytes::from));
+        assert_eq!(settings.change(&args), Reply::OK);
+        settings.data().memory_limit.unwrap()
+    }
+
+    #[test]
+    fn maxmemory_limits_the_data_only_of_a_cache() {
+        let settings = Settings::new(&ClientOptions::default());
+        for (changes, expected) in [
+            ("maxmemory-policy allkeys-lru", u64::MAX),
+            ("maxmemory 1mb", 1 << 20),
+            ("maxmemory-policy volatile-ttl", 1 << 20),
+            ("max-data-size 5mb", 5 << 20),
+            ("max-data-size 0", u64::MAX),
+            ("max-data-size auto", 1 << 20),
+            ("maxmemory-policy noeviction", u64::MAX),
+        ] {
+            let limit = limit_after(&settings, changes);
+            assert_eq!(limit.max.data, expected, "{changes}");
+        }
+    }
+
+    #[test]
+    fn disk_limits_only_a_cache() {
+        let settings = Settings::new(&ClientOptions::default());
+        for (changes, expected) in [
+            ("maxmemory-policy allkeys-lru", 660),
+            ("maxmemory-policy noeviction", u64::MAX),
+        ] {
+            limit_after(&settings, changes);
+            settings.follow_disk(|| {
+                Some(kvs::Stats {
+                    disk_bytes: 900,
+                    available_bytes: 100,
+                    ..kvs::Stats::default()
+                })
+            });
+            assert_eq!(limit_after(&settings, changes).disk_share_bytes, expected);
+        }
     }
 }

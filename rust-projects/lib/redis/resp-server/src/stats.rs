@@ -146,7 +146,7 @@ impl Stats {
             counter "kvs_client_sent_bytes_total" "Bytes sent to Redis clients." = self.bytes_out.load(Relaxed);
             counter "kvs_keyspace_hits_total" "Keys that reading commands found." = lookups::hits();
             counter "kvs_keyspace_misses_total" "Keys that reading commands did not find." = lookups::misses();
-            counter "kvs_slow_commands_total" "Commands that took at least --slowlog-ms." = self.slow_commands.load(Relaxed);
+            counter "kvs_slow_commands_total" "Commands that took at least slowlog-log-slower-than." = self.slow_commands.load(Relaxed);
         }
 
         page.counter(
@@ -282,7 +282,7 @@ impl StorageMetrics {
                 gauge "kvs_memory_limit_bytes" "The memory budget: the setting maxmemory, but at most the memory of the container or the machine." = limit.budget_bytes;
                 gauge "kvs_memory_charged_bytes" "The part of the budget that the keys take. At the limit, the server rejects or evicts." = limit.share_of_budget(&records);
                 gauge "kvs_data_size_bytes" "Size of the keys and values, as the setting max-data-size counts it." = records.data_bytes();
-                gauge "kvs_data_size_limit_bytes" "The setting max-data-size; 0 for no limit." = if limit.max.data == u64::MAX { 0 } else { limit.max.data };
+                gauge "kvs_data_size_limit_bytes" "The limit that the setting max-data-size gives; 0 for no limit." = if limit.max.data == u64::MAX { 0 } else { limit.max.data };
                 gauge "kvs_memory_eviction_enabled" "1 if the server evicts keys at the memory limit; 0 if it rejects writes." = u8::from(limit.policy != Policy::NoEviction);
             }
         }

@@ -162,6 +162,9 @@ impl Size {
 pub struct MemoryLimit {
     /// The largest size that the data may have; `u64::MAX` for no limit in a dimension.
     pub max: Size,
+    /// The size of the data in bytes above which the policy evicts to keep the disk from filling
+    /// up. Unlike `max`, it rejects no write.
+    pub disk_share_bytes: u64,
     /// The budget of the whole process that `max.memory` is a part of, in bytes.
     pub budget_bytes: u64,
     /// Selects the keys to remove if the data exceeds a limit.
@@ -178,6 +181,7 @@ impl MemoryLimit {
                 memory: u64::MAX,
                 data: data_bytes,
             },
+            disk_share_bytes: u64::MAX,
             budget_bytes: u64::MAX,
             policy,
             seed: 0,
@@ -216,6 +220,21 @@ impl MemoryLimit {
         self.share_of_budget(records).max(for_data)
     }
 
+    /// Returns a line for the log that names both limits and the policy.
+    pub fn summary(&self) -> String {
+        let size = |bytes: u64| match bytes {
+            u64::MAX => "none".to_owned(),
+            ..0x10_0000 => format!("{bytes} bytes"),
+            _ => format!("{} MiB", bytes >> 20),
+        };
+        format!(
+            "memory budget: {}, limit on the data: {}, eviction policy: {}",
+            size(self.budget_bytes),
+            size(self.max.data),
+            self.policy.name()
+        )
+    }
+
     /// Returns a warning for the operator if the keys in `reader` take more memory than a store
     /// with this limit can reach, as after a restart with a smaller budget.
     pub fn budget_warning(&self, reader: &dyn Reader) -> Option<String> {
@@ -232,6 +251,14 @@ impl MemoryLimit {
                 self.max.memory >> 20
             )
         })
+    }
+
+    /// Returns the size above which the policy evicts.
+    fn eviction_threshold(&self) -> Size {
+        Size {
+            data: self.max.data.min(self.disk_share_bytes),
+            ..self.max
+        }
     }
 
     /// Returns the size beyond which even exempt commands may not add records.
@@ -472,7 +499,7 @@ impl Evictor {
         self.is_beyond_ceiling = used.exceeds(limit.ceiling());
 
         let excess = used.minus(limit.max);
-        let mut goal = self.goal(excess);
+        let mut goal = self.goal(used.minus(limit.eviction_threshold()));
         if needs_relief {
             self.next_relief_ms = now.steady_ms + RELIEF_INTERVAL_MS;
             goal.memory = goal.memory.max(STEP_BYTES);
@@ -493,7 +520,7 @@ impl Evictor {
         };
 
         if victims.is_empty() {
-            let mut room = limit.max.minus(used);
+            let mut room = limit.eviction_threshold().minus(used);
             room.memory = room.memory.min(MAX_UNMEASURED_BYTES);
             self.room = Some(room);
             self.written = Size::default();
@@ -515,7 +542,7 @@ impl Evictor {
         let most = self.written.map(|written| STEP_BYTES + 2 * written);
         let least = self
             .limit
-            .max
+            .eviction_threshold()
             .map(|max| STEP_BYTES.min(max / MIN_STEP_DIVISOR));
         let step = excess.zip(most, u64::min);
         step.zip(
