@@ -13,8 +13,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use storage::{
-    Batch, Durability, Engine, EngineKind, ForwardsReads, Limits, MemoryEngine, Reader, Result,
-    Seq, Snapshots, SyncPolicy,
+    Batch, Direction, Durability, Engine, EngineKind, ForwardsReads, KeyRange, Limits,
+    MemoryEngine, Reader, Result, Seq, Snapshots, SyncPolicy,
 };
 
 use replica::{Staging, StateEngine, StateWriter};

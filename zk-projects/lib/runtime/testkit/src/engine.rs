@@ -37,7 +37,7 @@ impl LimitedEngine {
 
 impl ForwardsReads for LimitedEngine {
     fn reader(&self) -> &(impl Reader + ?Sized) {
-        &self.engine
+        &*self.engine
     }
 }
 
