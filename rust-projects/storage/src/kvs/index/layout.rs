@@ -1,8 +1,8 @@
 //! The bytes of a version in a leaf.
 //!
 //! A version is five little-endian numbers, each in as few bytes as it needs (*group varint*; Dean,
-//! WSDM 2009). Most versions take 11 bytes. One that outgrows a field takes up to three bytes more, so
-//! the index has no point at which an old store suddenly needs much more memory.
+//! WSDM 2009). Most versions take 11 bytes. One that outgrows a field takes up to three bytes more,
+//! so the index has no point at which an old store suddenly needs much more memory.
 
 use super::version::{TOMBSTONE, Version};
 
