@@ -85,8 +85,10 @@ impl RunError {
             | Self::Listen(ListenError::Unprotected(..) | ListenError::NotAdvertised(_))
             | Self::MetricsNotLoopback(_)
             | Self::Token(_)
+            | Self::DataDir(DataDirError::RedisData(_))
             | Self::Bootstrap(
-                BootstrapError::Token(_)
+                BootstrapError::DataDir(DataDirError::RedisData(_))
+                | BootstrapError::Token(_)
                 | BootstrapError::TokenNeeded
                 | BootstrapError::NewTokenNeeded
                 | BootstrapError::NoData { .. }

@@ -353,5 +353,5 @@ fn new_cluster_does_not_start_beside_the_data_of_redis() {
 
     let arguments = "run --id=1 --data-dir=. --port=0 --peer-addr=127.0.0.1:0";
     let output = kvs_node(dir.path(), arguments).output().unwrap();
-    test_support::assert_failure(&output, EXIT_FATAL, "copy --from ./dump.rdb --to redis://");
+    test_support::assert_failure(&output, EXIT_MISUSE, "copy --from ./dump.rdb --to redis://");
 }

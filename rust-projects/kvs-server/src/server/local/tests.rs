@@ -475,12 +475,12 @@ fn cache_evicts_before_its_disk_is_full() {
     let server = TestServer::start_on(disk, engine, &["--max-memory-policy=volatile-lru"]);
     let mut client = server.client();
     let mut set = |key: usize, options: &str| {
-        let reply = call(&mut client, &format!("SET {key} {key:05000} {options}"));
+        let reply = call(&mut client, &format!("SET {key} {key:05000}{options}"));
         assert_eq!(reply, Reply::OK, "{key}");
         server.engine.maintain().unwrap();
     };
 
-    (0..1000).for_each(|key| set(key, "EX 9999"));
+    (0..1000).for_each(|key| set(key, " EX 9999"));
     assert!(server.store.host.evicted_keys.get() > 800);
 
     // Keys that cannot be evicted may take more than the share of a cache.
