@@ -18,7 +18,14 @@ const MISUSE: u8 = 2;
 const FAILURE: u8 = 1;
 
 fn main() -> ExitCode {
-    let args = command_line::parse::<Args>();
+    let args = match server::parse_args(std::env::args_os().collect()) {
+        Ok(args) => args,
+        Err(message) => {
+            command_line::print_to_stderr(format!("kvs-server: {message}"));
+            return ExitCode::from(MISUSE);
+        }
+    };
+
     resp_server::ignore_hangup();
     resp_server::watch_resident_memory();
     let (log, writer) = resp_server::LogThread::start();
@@ -50,6 +57,9 @@ fn run(args: &Args, log: BoxMakeWriter) -> Result<(), (u8, String)> {
         .with(filter)
         .with(lines)
         .init();
+    for note in &args.notes {
+        tracing::info!("{note}");
+    }
 
     let config = Config::new(args).map_err(|error| (MISUSE, error.to_string()))?;
     server::run(&config).map_err(|error| match &error {

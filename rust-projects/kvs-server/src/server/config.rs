@@ -17,9 +17,12 @@ Examples:
   kvs-server --config kvs.conf --addr 127.0.0.1:4000,/run/kvs/kvs.sock
   kvs-server --addr 0.0.0.0:4000 --password-file password
   kvs-server --port 6379 --engine sled --data-dir sled-data
+  kvs-server redis.conf --loglevel warning   the arguments of redis-server, on port 6379
   redis-cli -p 4000 SET greeting hello   any Redis client can use it
 
 Exit codes: 0 stopped as asked, 1 failed, 2 wrong command line.";
+
+pub(super) const DEFAULT_LOG_LEVEL: &str = "info";
 
 #[cfg(feature = "tikv")]
 type StoreAddress = storage_tikv::Address;
@@ -30,7 +33,8 @@ type StoreAddress = String;
 /// A durable key-value server for Redis clients.
 #[derive(Debug, Parser)]
 #[command(name = "kvs-server", version, after_help = EXAMPLES, arg = command_line::config_option())]
-#[command(mut_args = add_tls_alias)]
+#[command(override_usage = "kvs-server [REDIS_CONF]... [OPTIONS]")]
+#[command(mut_args = add_tls_alias, mut_arg("addr", without_default))]
 pub struct Args {
     /// Options for Redis clients.
     #[command(flatten)]
@@ -97,8 +101,12 @@ pub struct Args {
     pub metrics_public: bool,
 
     /// Log level: error, warn, info, debug or trace; or a filter such as `warn,kvs_server=debug`
-    #[arg(long, env = "RUST_LOG", value_name = "LEVEL", default_value = "info", value_parser = command_line::log_filter)]
+    #[arg(long, env = "RUST_LOG", value_name = "LEVEL", default_value = DEFAULT_LOG_LEVEL, value_parser = command_line::log_filter)]
     pub log_level: String,
+
+    /// Lines for the log about the directives of Redis that have no effect.
+    #[arg(skip)]
+    pub notes: Vec<String>,
 }
 
 /// The policies that `--sync` can select.
@@ -121,6 +129,15 @@ fn add_tls_alias(option: clap::Arg) -> clap::Arg {
         .and_then(|long| long.strip_prefix("client-"))
         .map(str::to_owned);
     option.visible_aliases(short)
+}
+
+/// Leaves the default of `--addr` to [`parse_args`](super::parse_args), because it depends on the
+/// directives of Redis.
+fn without_default(addr: clap::Arg) -> clap::Arg {
+    let help = addr.get_help().cloned().unwrap_or_default();
+    let default = resp_server::DEFAULT_ADDR;
+    addr.default_value(None)
+        .help(format!("{help} [default: {default}]"))
 }
 
 fn engine_parser() -> impl TypedValueParser<Value = EngineKind> {
@@ -259,8 +276,8 @@ mod tests {
     use super::*;
 
     fn config(flags: &[&str]) -> Result<Config, ConfigError> {
-        let args = Args::try_parse_from([&["kvs-server"], flags].concat()).unwrap();
-        Config::new(&args)
+        let arguments = ["kvs-server"].iter().chain(flags).map(Into::into);
+        Config::new(&crate::server::parse_args(arguments.collect()).unwrap())
     }
 
     #[test]

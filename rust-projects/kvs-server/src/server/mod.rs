@@ -10,6 +10,7 @@ mod host;
 mod http;
 mod local;
 mod open;
+mod redis_config;
 #[cfg(feature = "tikv")]
 mod remote;
 
@@ -29,6 +30,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
 
 pub use config::{Args, Config, ConfigError, StoreTest, Sync};
+pub use redis_config::parse_args;
 
 /// Maximum time for which the server waits for background tasks to end, after all connections are
 /// closed.
@@ -49,7 +51,7 @@ pub enum ServerError {
     NodeDirectory(PathBuf),
     /// The store is new, and there is data of Redis that it should get first.
     #[error(
-        "the server would start empty beside the data of Redis: {files}\nTo start empty, pass another --data-dir. To move the data in, stop Redis and run:\n{}",
+        "the server would start empty beside the data of Redis: {files}\nTo start empty, remove these files or pass another --data-dir. To move the data in, stop Redis and run:\n{}",
         files.copy_commands(data_dir)
     )]
     RedisData {

@@ -167,6 +167,30 @@ fn cache_with_the_settings_of_redis_evicts_values() {
 }
 
 #[test]
+fn reads_after_client_no_touch_do_not_protect_a_key_from_eviction() {
+    let (server, _dir) = on_disk(&["--maxmemory=1mb", "--maxmemory-policy=allkeys-lru"]);
+    let mut monitor = server.connect();
+    test_support::call(&mut monitor, &["CLIENT", "NO-TOUCH", "ON"]);
+
+    let value = "x".repeat(100_000);
+    for key in ["read", "touched", "inspected"] {
+        server.call(&["SET", key, &value]);
+    }
+    for key in 0..50 {
+        server.call(&["SET", &key.to_string(), &value]);
+        server.call(&["GET", "read"]);
+        test_support::call(&mut monitor, &["TOUCH", "touched"]);
+        test_support::call(&mut monitor, &["GET", "inspected"]);
+    }
+
+    assert_eq!(
+        server.call(&["EXISTS", "read", "touched"]),
+        Reply::Integer(2)
+    );
+    assert_eq!(server.call(&["EXISTS", "inspected"]), Reply::Integer(0));
+}
+
+#[test]
 fn memory_usage_of_all_keys_adds_up_to_the_limit() {
     for policy in ["noeviction", "allkeys-lru", "volatile-lru"] {
         let policy = format!("--max-memory-policy={policy}");

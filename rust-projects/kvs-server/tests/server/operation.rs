@@ -133,7 +133,7 @@ fn command_line_overrides_the_environment_and_the_file() {
     );
     assert!(dir.path().join("my data").is_dir());
 
-    let error = stderr(&configured("\nrequirepass s3cret\n").output().unwrap());
+    let error = stderr(&configured("\npassword s3cret\n").output().unwrap());
     assert!(
         error.contains("conf, line 2") && !error.contains("s3cret"),
         "{error}"

@@ -145,6 +145,8 @@ pub(crate) struct Report {
     /// The members that Redis clients should avoid: learners, and voters that do not answer this
     /// node.
     pub(crate) silent_members: Vec<NodeId>,
+    /// See [`replica::Replica::disconnected_members`].
+    pub(crate) disconnected_members: Vec<NodeId>,
     /// The members that have stopped because they cannot be trusted, each with its evidence.
     pub(crate) untrusted: BTreeMap<NodeId, String>,
     /// See [`replica::StateMachine::agreed`].

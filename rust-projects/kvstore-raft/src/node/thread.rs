@@ -808,6 +808,7 @@ impl Node {
         let safe_points = safe_points::read(self.replica.machine().engine().latest());
         Report {
             silent_members: self.replica.silent_members().collect(),
+            disconnected_members: self.replica.disconnected_members().collect(),
             untrusted: self.shared.read().untrusted.clone(),
             agreed: self.replica.machine().agreed(),
             status: self.status(),

@@ -279,6 +279,29 @@ fn javascript_libraries_work_and_fail_over() {
 }
 
 #[test]
+fn sentinel_reports_a_killed_leader_as_down_until_it_returns() {
+    let mut cluster = start_cluster(3, "");
+    let killed = cluster.leader();
+    let survivor = killed % 3 + 1;
+    let down_nodes = |cluster: &Cluster| {
+        let replicas = cluster.ask(survivor, &["SENTINEL", "REPLICAS", "keyproof"]);
+        format!("{replicas:?}").matches("s_down").count()
+    };
+    until("all nodes are up", || {
+        (down_nodes(&cluster) == 0).then_some(())
+    });
+
+    cluster.kill(killed);
+    assert_eq!(cluster.ask(survivor, &["SET", "key", "1"]), Reply::OK);
+    assert_eq!(down_nodes(&cluster), 1);
+
+    cluster.restart(killed);
+    until("all nodes are up", || {
+        (down_nodes(&cluster) == 0).then_some(())
+    });
+}
+
+#[test]
 fn node_is_a_sentinel_but_no_redis_cluster_by_default() {
     let cluster = start_cluster(1, "");
     assert_eq!(cluster.ask(1, &["SET", "ready", "1"]), Reply::OK);

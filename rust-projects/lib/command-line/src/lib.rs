@@ -14,12 +14,13 @@ mod terminal;
 
 use std::ffi::OsString;
 use std::net::{SocketAddr, ToSocketAddrs};
+use std::path::PathBuf;
 use std::process::exit;
 
 use clap::{Arg, Command, Parser, value_parser};
 use clap_complete::Shell;
 
-pub use config_file::{config_option, config_path};
+pub use config_file::{ConfigLine, config_option, config_path};
 pub use terminal::{print_to_stderr, stdout};
 
 const COMPLETIONS: &str = "completions";
@@ -40,9 +41,20 @@ pub fn parse<A: Parser>() -> A {
 
 /// Like [`parse`], for these arguments. The first one is the program's name.
 #[must_use]
-pub fn parse_from<A: Parser>(mut arguments: Vec<OsString>) -> A {
+pub fn parse_from<A: Parser>(arguments: Vec<OsString>) -> A {
+    parse_with_files(arguments, &[], |_| true)
+}
+
+/// Like [`parse_from`], for a server that reads the configuration `files` before that of
+/// `--config`. `keeps` sees each of their lines first, and returns false if it has taken care of it.
+#[must_use]
+pub fn parse_with_files<A: Parser>(
+    mut arguments: Vec<OsString>,
+    files: &[PathBuf],
+    keeps: impl FnMut(&ConfigLine) -> bool,
+) -> A {
     let mut command = with_common_options(A::command());
-    match config_file::arguments(&command, &arguments) {
+    match config_file::arguments(&command, &arguments, files, keeps) {
         Ok(more) => arguments.extend(more),
         Err(message) => command
             .error(clap::error::ErrorKind::InvalidValue, message)

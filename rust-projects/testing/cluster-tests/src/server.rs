@@ -8,7 +8,7 @@
 #[cfg(debug_assertions)]
 mod test_hooks;
 
-use kvs_server::server::{self, Args, Config, StoreTest};
+use kvs_server::server::{self, Config, StoreTest};
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     std::thread::spawn(|| {
@@ -17,7 +17,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     });
     #[cfg(debug_assertions)]
     test_hooks::install();
-    let mut config = Config::new(&command_line::parse::<Args>())?;
+    let mut config = Config::new(&server::parse_args(std::env::args_os().collect())?)?;
     if std::env::var_os("TEST_CLOCK").is_some() {
         config.store_test = Some(StoreTest {
             clock: |timestamp| scripted_ms(timestamp).expect("the test has written the clock"),

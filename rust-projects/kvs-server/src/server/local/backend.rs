@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use commands::keyspace::PREFETCH_KEYS;
-use commands::{CommandId, waiting};
+use commands::{Command, CommandId, waiting};
 use executor::{Budget, Effects, Request, View, Watch, coarse_time};
 use resp::Reply;
-use resp_server::{Backend, Client, Executed, Memory, ServerInfo};
-use storage::Seq;
+use resp_server::{Backend, Client, Executed, Memory, ServerInfo, Session};
+use storage::{Seq, SyncPolicy};
 
 use super::Store;
 use super::locked_store::{LockedStore, Reads, RetryReason, SHORT_SCRIPT_TIME};
@@ -306,6 +306,18 @@ impl Backend for LocalBackend {
             }
         }
         Ok(true)
+    }
+
+    async fn prepare(&mut self, command: &Command<'_>, _: &Session) -> Option<Reply> {
+        let host = &self.store.host;
+        if command.name() != "WAITAOF" || host.engine.sync_policy() == SyncPolicy::Always {
+            return None;
+        }
+
+        let committer = Arc::clone(&host.committer);
+        let synced = tokio::task::spawn_blocking(move || committer.sync()).await;
+        let unknown = synced.expect("a sync does not panic").err()?;
+        Some(Reply::error(unknown.to_string()))
     }
 
     fn unwatch(&mut self, watches: &[Watch]) {

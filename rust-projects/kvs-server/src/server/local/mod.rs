@@ -34,7 +34,7 @@ use commands::{LocalState, keyspace};
 use executor::{Budget, EXPIRY_INTERVAL, Executor, Request, RunningScripts, View};
 use resp_server::{Client, Clients};
 use storage::pool::Reservation;
-use storage::{EngineKind, Limits};
+use storage::{EngineKind, Limits, SyncPolicy};
 use tokio::sync::RwLock;
 use tokio::time;
 
@@ -92,6 +92,12 @@ impl Data for Store {
             options.with_sync(config.sync),
         )?;
         open::refuse_to_hide_redis_data(&*opened.engine, config)?;
+        if config.sync != SyncPolicy::Always {
+            let policy = super::config::sync_name(config.sync);
+            tracing::warn!(
+                "with `--sync {policy}` (`appendfsync` in Redis), a power cut can lose the latest acknowledged writes: remove the setting to keep them all"
+            );
+        }
         Self::new(opened, config, clients)
     }
 

@@ -194,6 +194,7 @@ mod tests {
     fn report(leader: Option<u64>, silent_ms: u64) -> Report {
         Report {
             silent_members: Vec::new(),
+            disconnected_members: Vec::new(),
             untrusted: [].into(),
             agreed: 7,
             status: Status {

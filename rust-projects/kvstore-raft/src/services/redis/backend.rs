@@ -165,10 +165,10 @@ impl Backend for NodeBackend {
                     attester.attest(command.args(), session.database()).await;
                 return Some(reply);
             }
-            // Every acknowledged write is on a majority, of which the leader does not count.
-            "WAIT" => {
-                let voters = inbox.report().await?.configuration.voters.len();
-                return Some(Reply::Integer(voters as i64 / 2));
+            "WAIT" => return synced_replicas(inbox).await,
+            "WAITAOF" => {
+                let counts = vec![Reply::Integer(1), synced_replicas(inbox).await?];
+                return Some(Reply::Array(counts));
             }
             "INFO" => self.status = inbox.status().await.map(Box::new),
             "CLUSTER" if !self.clients.emulates_cluster() => {}
@@ -192,12 +192,16 @@ impl Backend for NodeBackend {
 
     async fn other_servers(&mut self) -> Result<usize, Reply> {
         self.failover.refresh(&self.inbox).await;
-        let nodes = self.failover.topology.clone()?;
-        let all = nodes.replicas.iter().chain([&nodes.master]);
-        Ok(all
-            .filter(|it| it.id != nodes.own_id && !it.is_down)
-            .count())
+        self.failover.topology.as_ref().map_err(Reply::clone)?;
+        Ok(self.failover.live_peers)
     }
+}
+
+/// Returns the number of replicas that have synced every acknowledged write: a majority, without
+/// the one node that counts as the master.
+async fn synced_replicas(inbox: &NodeHandle) -> Option<Reply> {
+    let voters = inbox.report().await?.configuration.voters.len();
+    Some(Reply::Integer(voters as i64 / 2))
 }
 
 impl ServerInfo for NodeBackend {

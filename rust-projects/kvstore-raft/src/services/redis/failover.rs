@@ -22,6 +22,9 @@ pub(super) struct Failover {
     local_ip: IpAddr,
     /// The result of the last [`Failover::refresh`].
     pub(super) topology: Result<Topology, Reply>,
+    /// The number of other nodes in that topology that are not silent. One that has only lost its
+    /// connection counts, because it may still serve clients.
+    pub(super) live_peers: usize,
 }
 
 impl Failover {
@@ -30,6 +33,7 @@ impl Failover {
             shared,
             local_ip,
             topology: Err(refusal(&Answer::NoLeader)),
+            live_peers: 0,
         }
     }
 
@@ -50,23 +54,30 @@ impl Failover {
         self.topology = topology.map_err(|answer| refusal(&answer));
     }
 
-    async fn current(&self, inbox: &NodeHandle) -> Option<Topology> {
+    async fn current(&mut self, inbox: &NodeHandle) -> Option<Topology> {
         let report = inbox.report().await?;
         let state = self.shared.read();
         let master = leader(&state, self.local_ip)?;
+        let is_silent = |id| report.silent_members.contains(&id);
+
         let others = state.registry.members().filter(|&(id, _)| id != master.id);
-        let replicas = others.filter_map(|(id, member)| {
+        let replicas = Vec::from_iter(others.filter_map(|(id, member)| {
             Some(Endpoint {
-                is_down: report.silent_members.contains(&id),
+                is_down: is_silent(id) || report.disconnected_members.contains(&id),
                 ..endpoint(id, member, self.local_ip)?
             })
-        });
+        }));
+
+        let own_id = state.identity.node;
+        let live = replicas.iter().filter(|node| !is_silent(node.id));
+        self.live_peers = live.chain([&master]).filter(|it| it.id != own_id).count();
+
         Some(Topology {
             name: state.identity.name.clone(),
-            own_id: state.identity.node,
+            own_id,
             epoch: state.leadership.term,
             offset: report.status.applied,
-            replicas: replicas.collect(),
+            replicas,
             master,
         })
     }

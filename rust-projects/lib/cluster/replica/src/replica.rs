@@ -271,6 +271,9 @@ impl Replica {
 
     /// Passes a hint about `peer` to [`Core::observe`].
     pub fn observe(&mut self, peer: NodeId, at: Time, hint: raft::Liveness) {
+        if hint == raft::Liveness::Disconnected {
+            self.clocks.disconnected.insert(peer);
+        }
         self.server.core.observe(peer, at, hint);
     }
 
@@ -526,6 +529,11 @@ impl Replica {
     /// Returns the other members that have not reported their clocks for some seconds.
     pub fn silent_members(&self) -> impl Iterator<Item = NodeId> {
         self.clocks.silent_members(&self.server)
+    }
+
+    /// Returns the members that have closed their connection, and not reported their clocks since.
+    pub fn disconnected_members(&self) -> impl Iterator<Item = NodeId> {
+        self.clocks.disconnected.iter().copied()
     }
 
     /// Returns the index of the first entry that a follower needs after its snapshot. The caller

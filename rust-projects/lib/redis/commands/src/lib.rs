@@ -73,4 +73,4 @@ pub use table::{Command, CommandId, acl, execute};
 
 /// The Redis version that clients and scripts see. Some clients choose their commands according to
 /// this version.
-pub const REDIS_VERSION: &str = "7.0.0";
+pub const REDIS_VERSION: &str = "7.2.4";

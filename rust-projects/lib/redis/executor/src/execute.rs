@@ -178,6 +178,7 @@ pub fn execute(
         max_reply_bytes: budget.reply_bytes,
         memory: Some(&memory),
         is_full: request.writes() && view.local.is_full(),
+        touches_keys: request.touches_keys,
         database: request.database,
         user: user.as_deref(),
         local: view.local,

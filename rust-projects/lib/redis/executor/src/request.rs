@@ -21,6 +21,9 @@ pub struct Request {
     pub(crate) user: Option<Arc<User>>,
     pub(crate) access: Access,
     pub(crate) has_script: bool,
+    /// See [`commands::Context::touches_keys`]. It is not encoded, because only writes are passed
+    /// to another server.
+    pub(crate) touches_keys: bool,
     /// The id of the connection, if it tracks keys and wants no invalidations for its own changes.
     pub(crate) noloop_id: Option<u64>,
 }
@@ -122,6 +125,7 @@ impl Request {
             database,
             user: None,
             noloop_id: None,
+            touches_keys: true,
             access,
         }
     }
@@ -132,6 +136,12 @@ impl Request {
     pub fn set_sender(&mut self, user: Option<Arc<User>>, noloop_id: Option<u64>) {
         self.user = user;
         self.noloop_id = noloop_id;
+    }
+
+    /// Chooses whether the request's reads mark their keys as recently used.
+    #[inline]
+    pub fn set_touches_keys(&mut self, touches_keys: bool) {
+        self.touches_keys = touches_keys;
     }
 
     /// Lets the request see outdated data, if it only reads and watches no keys.

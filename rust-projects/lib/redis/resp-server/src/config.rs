@@ -43,6 +43,10 @@ pub struct ClientOptions {
     #[arg(long, value_name = "FILE", help_heading = "Security")]
     pub password_file: Option<PathBuf>,
 
+    /// The password of Redis's directive `requirepass`, in place of `password_file`.
+    #[arg(skip)]
+    pub password: Option<Secret>,
+
     /// Allow an --addr that other machines can reach, although clients need no password. Everyone
     /// who can connect may then read and delete all data, so use it only in a private network
     #[arg(long, help_heading = "Security")]
@@ -114,7 +118,7 @@ pub struct ClientOptions {
     /// Memory budget of the process, in bytes or with the unit kb, mb or gb; 0 for the memory of
     /// the container or the machine. It limits the number of keys. The values are on disk, and
     /// count only with an eviction policy: see --max-data-size
-    #[arg(long, alias = "maxmemory", value_name = "SIZE", default_value_t = 0, value_parser = size)]
+    #[arg(long, alias = "maxmemory", value_name = "SIZE", default_value_t = 0, value_parser = parse_size)]
     #[arg(help_heading = "Memory")]
     pub max_memory: u64,
 
@@ -131,7 +135,7 @@ pub struct ClientOptions {
     pub max_memory_policy: Policy,
 
     /// Maximum length of a script, in bytes or with the unit kb, mb or gb
-    #[arg(long, value_name = "SIZE", default_value_t = Self::default().max_script_size, value_parser = size)]
+    #[arg(long, value_name = "SIZE", default_value_t = Self::default().max_script_size, value_parser = parse_size)]
     #[arg(help_heading = "Scripts")]
     pub max_script_size: u64,
 
@@ -149,6 +153,7 @@ impl Default for ClientOptions {
             port: None,
             socket_mode: 0o600,
             password_file: None,
+            password: None,
             without_password: false,
             client_tls_cert: None,
             client_tls_key: None,
@@ -213,7 +218,7 @@ impl ClientOptions {
 
     /// Returns true if clients need a password or a certificate. TLS alone accepts every client.
     pub fn authenticates_clients(&self) -> bool {
-        self.password_file.is_some() || self.client_tls_ca.is_some()
+        self.password_file.is_some() || self.password.is_some() || self.client_tls_ca.is_some()
     }
 
     /// Returns the first address that is not a Unix socket.
@@ -235,6 +240,14 @@ impl ClientOptions {
     }
 
     pub(crate) fn read_password(&self) -> Result<Option<Reloading<Secret>>, String> {
+        if let Some(password) = self.password.clone() {
+            tracing::warn!(
+                "other users may see `requirepass` in the list of processes or in its file: prefer --password-file"
+            );
+            let load = move || Ok(password.clone());
+            return Reloading::new("the password", Vec::new(), load).map(Some);
+        }
+
         let Some(path) = self.password_file.clone() else {
             return Ok(None);
         };
@@ -294,7 +307,7 @@ impl FromStr for DataSize {
         if text.eq_ignore_ascii_case("auto") {
             Ok(Self::Auto)
         } else {
-            size(text).map(Self::Bytes)
+            parse_size(text).map(Self::Bytes)
         }
     }
 }
@@ -307,7 +320,10 @@ fn mode(text: &str) -> Result<u32, &'static str> {
 }
 
 /// Parses a number of bytes. As in Redis, `1kb` is 1024 bytes, and `1k` is 1000.
-pub(crate) fn size(text: &str) -> Result<u64, &'static str> {
+///
+/// # Errors
+/// A message for the user.
+pub fn parse_size(text: &str) -> Result<u64, &'static str> {
     const EXPECTED: &str = "expected a whole number with the unit kb, mb or gb, as in 512mb";
     let digits = text.trim_end_matches(char::is_alphabetic);
     let unit = match &*text[digits.len()..].to_ascii_lowercase() {
@@ -355,9 +371,12 @@ mod tests {
 
     #[test]
     fn size_is_a_whole_number_with_an_optional_unit() {
-        assert_eq!(["7", "2KB", "3GiB"].map(size), [7, 2048, 3 << 30].map(Ok));
+        assert_eq!(
+            ["7", "2KB", "3GiB"].map(parse_size),
+            [7, 2048, 3 << 30].map(Ok)
+        );
         for wrong in ["", "mb", "-1", "1.5gb", "1x", "99999999999gb"] {
-            assert!(size(wrong).is_err(), "{wrong}");
+            assert!(parse_size(wrong).is_err(), "{wrong}");
         }
     }
 }

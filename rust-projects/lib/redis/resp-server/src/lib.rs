@@ -79,7 +79,7 @@ use std::str::FromStr;
 
 pub use backend::{Backend, Executed, Refusal};
 pub use clients::{CensusReport, Client, Clients, Memory, Waiters};
-pub use config::{ClientOptions, DEFAULT_ADDR, DataSize};
+pub use config::{ClientOptions, DEFAULT_ADDR, DataSize, parse_size};
 pub use coordination::follow_records;
 pub use info::{Info, size_parameters};
 pub use listener::{Address, bind};

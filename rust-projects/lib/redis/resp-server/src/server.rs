@@ -82,7 +82,8 @@ impl Server {
         other_connections: usize,
     ) -> Result<Self, StartError> {
         if options.without_password && options.authenticates_clients() {
-            let conflict = "--without-password cannot be used with --password-file or --client-tls-ca: remove one";
+            let conflict =
+                "--without-password cannot be used with a password or --client-tls-ca: remove one";
             return Err(StartError::Credentials(conflict.to_owned()));
         }
 

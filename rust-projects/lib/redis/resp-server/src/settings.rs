@@ -14,7 +14,7 @@ use resp::Reply;
 use storage::pool::MemoryPool;
 use storage::{Reader, kvs};
 
-use crate::config::{DataSize, size};
+use crate::config::{DataSize, parse_size};
 use crate::{ClientOptions, Deployment, MemoryBudget, OpenFileLimitError, raise_open_file_limit};
 
 /// The default of Redis.
@@ -117,7 +117,7 @@ impl Setting {
 
         match self {
             Self::MaxClients | Self::MaxScriptMillis => number(1..=u32::MAX.into()),
-            Self::MaxMemory | Self::MaxScriptSize => Ok(size(text)?.cast_signed()),
+            Self::MaxMemory | Self::MaxScriptSize => Ok(parse_size(text)?.cast_signed()),
             Self::MaxDataSize => Ok(data_size_number(text.parse()?)),
             Self::MaxMemoryPolicy => {
                 let names = Policy::ALL.map(Policy::name);

@@ -12,6 +12,14 @@ use memchr::memchr2;
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct UnbalancedQuotes;
 
+/// Splits a line into words, as Redis does for an inline command and for its configuration file.
+/// Returns `None` if a quote is not closed, or is not followed by a space.
+pub fn split_words(line: &[u8]) -> Option<Vec<Bytes>> {
+    let mut words = Vec::new();
+    split(&Bytes::copy_from_slice(line), &mut words).ok()?;
+    Some(words)
+}
+
 /// Splits a line, without its line end, into words appended to `words`. Lines without quotes are
 /// not copied.
 pub(crate) fn split(line: &Bytes, words: &mut Vec<Bytes>) -> Result<(), UnbalancedQuotes> {

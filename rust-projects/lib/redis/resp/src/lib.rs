@@ -33,6 +33,7 @@ pub mod strings;
 
 pub use client::{Client, ClientError};
 pub use connection::{Connection, ConnectionError};
+pub use inline::split_words;
 pub use reply::{Protocol, Reply, format_double};
 pub use reply_parser::{ReplyError, ReplyLimits, ReplyParser};
 pub use request::{Limits, ProtocolError, Request, RequestParser, encode_request};

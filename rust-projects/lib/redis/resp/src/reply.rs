@@ -275,25 +275,36 @@ pub fn format_double(value: f64) -> Vec<u8> {
     text
 }
 
-/// Writes the shortest text that parses to the same number. Numbers of moderate size have no
-/// exponent.
+/// Writes a number as Redis 7.2 does: an integer up to 2^62 with all its digits, and any other
+/// number with the fewest digits that parse to it.
 fn put_double(out: &mut Vec<u8>, value: f64) {
-    let plain = value == 0.0 || (1e-5..1e17).contains(&value.abs());
-    // Many scores are integers, which are much cheaper to format. Up to 2^53, all digits count.
     let integer = value as i64;
-    let is_integer =
-        (integer as f64).to_bits() == value.to_bits() && integer.unsigned_abs() < 1 << 53;
+    if (integer as f64).to_bits() == value.to_bits() && integer.unsigned_abs() <= 1 << 62 {
+        return out.extend_from_slice(itoa::Buffer::new().format(integer).as_bytes());
+    }
+    if value.is_nan() {
+        return out.extend_from_slice(b"nan");
+    }
 
-    let written = if is_integer {
-        out.write_all(itoa::Buffer::new().format(integer).as_bytes())
-    } else if value.is_nan() {
-        out.write_all(b"nan")
-    } else if plain || value.is_infinite() {
-        write!(out, "{value}")
-    } else {
-        write!(out, "{value:e}")
+    let start = out.len();
+    write!(out, "{value}").expect("writing to a vector cannot fail");
+    if needs_exponent(value, &out[start..]) {
+        let scientific = format!("{value:e}");
+        let sign = if value.abs() > 1.0 { "e+" } else { "e" };
+        out.truncate(start);
+        out.extend_from_slice(scientific.replace('e', sign).as_bytes());
+    }
+}
+
+/// Returns true if Redis prints `value` with an exponent instead of its `decimal` form.
+fn needs_exponent(value: f64, decimal: &[u8]) -> bool {
+    const MAX_DECIMAL_PLACES: usize = 6;
+    const TOO_MANY_ZEROS: &[u8] = b"00000000";
+
+    let Some(places) = decimal.iter().rev().position(|&byte| byte == b'.') else {
+        return decimal.ends_with(TOO_MANY_ZEROS);
     };
-    written.expect("writing to a vector cannot fail");
+    places > MAX_DECIMAL_PLACES && !(1e-3..1e4).contains(&value.abs())
 }
 
 /// Writes a floating-point number as a byte string. Its length is known only after formatting. So

@@ -160,7 +160,7 @@ impl Round {
         let executed = requests.into_iter().zip(ours);
         let (requests, ours): (Vec<_>, Vec<_>) =
             executed.filter(|(_, reply)| !is_over_time(reply)).unzip();
-        let redis = exchange(&mut self.redis, &requests, is_transaction);
+        let redis = self.ask_redis(&requests, &ours, is_transaction);
 
         for ((request, mut ours), mut redis) in requests.iter().zip(ours).zip(redis) {
             self.compared += 1;
@@ -179,9 +179,50 @@ impl Round {
         Some(())
     }
 
+    /// Returns the replies of Redis to `requests`, which our server has answered with `ours`.
+    ///
+    /// Since Redis 7.2, a read or a claim that finds nothing still creates its consumer. An extra
+    /// command does this for Redis 7.0.
+    fn ask_redis(
+        &mut self,
+        requests: &[Request],
+        ours: &[Reply],
+        is_transaction: bool,
+    ) -> Vec<Reply> {
+        let mut sent = Vec::new();
+        let mut positions = Vec::new();
+        for (request, reply) in requests.iter().zip(ours) {
+            positions.push(sent.len());
+            sent.push(request.clone());
+            if !matches!(reply, Reply::Error(_)) {
+                sent.extend(create_consumer(request));
+            }
+        }
+
+        let replies = exchange(&mut self.redis, &sent, is_transaction);
+        Vec::from_iter(positions.into_iter().map(|at| replies[at].clone()))
+    }
+
     fn send_to_both(&mut self, request: &[&str]) {
         call(&mut self.ours, request);
         call(&mut self.redis, request);
+    }
+}
+
+/// Returns the command that creates the consumer of a valid `request`, if it has one.
+fn create_consumer(request: &Request) -> Option<Request> {
+    let words = Vec::from_iter(request.words.iter().map(String::as_str));
+    let command = words.strip_prefix(&["EVAL", SCRIPT, "0"]).unwrap_or(&words);
+    match *command {
+        ["XREADGROUP", _, group, consumer, .., key, _]
+        | ["XCLAIM" | "XAUTOCLAIM", key, group, consumer, ..] => Some(Request::plain([
+            "XGROUP",
+            "CREATECONSUMER",
+            key,
+            group,
+            consumer,
+        ])),
+        _ => None,
     }
 }
 

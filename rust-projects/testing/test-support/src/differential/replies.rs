@@ -33,6 +33,7 @@ pub(super) fn normalize(request: &Request, ours: &mut Reply, redis: &mut Reply) 
 
 fn normalize_item(request: &Request, item: &mut Reply) {
     let is_random = request.has("random");
+    let ignores_fields = request.has("any-lag") || request.has("any-inactive");
     match item {
         Reply::Bulk(text) if is_random => text.clear(),
         Reply::Integer(_) if request.has("any-number") => *item = Reply::Integer(0),
@@ -43,10 +44,10 @@ fn normalize_item(request: &Request, item: &mut Reply) {
                 *item = Reply::bulk((score + 0.0).to_string());
             }
         }
-        Reply::Map(pairs) if request.has("any-lag") => pairs.retain(|(name, _)| !is_lag(name)),
-        Reply::Array(items) if request.has("any-lag") => {
-            // These fields are the last ones of a group.
-            items.truncate(items.iter().position(is_lag).unwrap_or(items.len()));
+        Reply::Map(pairs) if ignores_fields => pairs.retain(|(name, _)| !is_ignored(name)),
+        Reply::Array(items) if ignores_fields => {
+            // These fields are the last ones of a group or a consumer.
+            items.truncate(items.iter().position(is_ignored).unwrap_or(items.len()));
         }
         Reply::Map(pairs) if request.has("unordered-pairs") => {
             pairs.sort_by_cached_key(|(name, _)| encode(name));
@@ -62,8 +63,8 @@ fn normalize_item(request: &Request, item: &mut Reply) {
     }
 }
 
-fn is_lag(name: &Reply) -> bool {
-    matches!(name, Reply::Bulk(name) if name == "entries-read" || name == "lag")
+fn is_ignored(field: &Reply) -> bool {
+    matches!(field, Reply::Bulk(name) if name == "entries-read" || name == "lag" || name == "inactive")
 }
 
 /// Calls `change` for all items in `reply`, and then for `reply`.

@@ -9,7 +9,7 @@ use fastrand::Rng;
 use crate::costs::split_arguments;
 
 /// A command, and how its replies are compared.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Request {
     pub(super) words: Vec<String>,
     marks: Vec<String>,

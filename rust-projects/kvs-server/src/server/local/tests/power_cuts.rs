@@ -29,11 +29,11 @@ fn requests() -> Vec<String> {
 }
 
 /// Starts a server whose data fits into one segment. A new segment would need a sync.
-fn start_on(disk: FaultFs) -> TestServer {
+fn start_on(disk: FaultFs, sync: SyncPolicy) -> TestServer {
     let options = Options {
         background: false,
         files: Arc::new(disk.clone()),
-        ..Options::small().with_sync(SyncPolicy::Always)
+        ..Options::small().with_sync(sync)
     };
     let engine = LogEngine::open(Path::new("/data"), options).unwrap();
     TestServer::start_on(disk, engine, &[])
@@ -49,14 +49,14 @@ fn read_all(server: &TestServer) -> Vec<Reply> {
 
 /// Returns the data that a new server finds if the power fails now.
 fn after_power_cut(server: &TestServer, mode: CrashMode) -> Vec<Reply> {
-    let restarted = start_on(server.disk.fork().crash(mode));
+    let restarted = start_on(server.disk.fork().crash(mode), SyncPolicy::Always);
     assert_eq!(integrity::check(&restarted.engine).unwrap(), []);
     read_all(&restarted)
 }
 
 #[test]
 fn power_cut_keeps_collections_whole_and_loses_no_job() {
-    let server = start_on(FaultFs::new());
+    let server = start_on(FaultFs::new(), SyncPolicy::Always);
     let mut client = server.client();
     let mut before = read_all(&server);
     for (seed, request) in (0..).zip(requests()) {
@@ -85,4 +85,22 @@ fn power_cut_keeps_collections_whole_and_loses_no_job() {
         );
         before = acknowledged;
     }
+}
+
+#[test]
+fn waitaof_makes_earlier_writes_survive_a_power_cut() {
+    let server = start_on(FaultFs::new(), SyncPolicy::Never);
+    let mut client = server.client();
+    call(&mut client, "LPUSH waiting job");
+    assert_ne!(
+        after_power_cut(&server, CrashMode::LoseAll),
+        read_all(&server)
+    );
+
+    let synced = Reply::Array(vec![Reply::Integer(1), Reply::Integer(0)]);
+    assert_eq!(call(&mut client, "WAITAOF 1 0 0"), synced);
+    assert_eq!(
+        after_power_cut(&server, CrashMode::LoseAll),
+        read_all(&server)
+    );
 }

@@ -12,7 +12,7 @@
 //!   the Unix time.
 //! - If only the leader's wall clock is wrong, the leader transfers its leadership.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use raft::{Input, NodeId, Time};
@@ -57,6 +57,8 @@ pub(crate) struct Clocks {
     /// For each server: the time of its latest reply, even if the reply came too late for
     /// `reports`.
     last_replies: BTreeMap<NodeId, Time>,
+    /// The servers whose connections have closed after their latest reply.
+    pub(crate) disconnected: BTreeSet<NodeId>,
     next_request: Time,
     /// The time at which this leader began to wait for the wall clocks of a majority to agree. It
     /// waits for that before it starts the steady clock.
@@ -113,6 +115,7 @@ impl Clocks {
                 steady_ms,
             } => {
                 self.last_replies.insert(from, now);
+                self.disconnected.remove(&from);
 
                 let round_trip = now.saturating_sub(request.sent);
                 if request.boot != server.nonce

@@ -44,6 +44,8 @@ pub struct Context<'a> {
     /// True if the data exceeds the memory limit, and no key can be evicted. Commands that add
     /// data are then refused.
     pub is_full: bool,
+    /// False if reads must not mark their keys as recently used, as after CLIENT NO-TOUCH.
+    pub touches_keys: bool,
     /// The user whose permissions apply; `None` allows everything.
     pub user: Option<&'a user::User>,
     /// The selected database.
@@ -74,7 +76,15 @@ impl Context<'_> {
     pub(crate) fn use_key(&self, key: &[u8]) -> Result<Option<Metadata>> {
         Ok(self
             .look_up(key)?
-            .inspect(|metadata| self.local.note_read(self.database, key, metadata)))
+            .inspect(|metadata| self.note_read(key, metadata)))
+    }
+
+    /// Marks `key` as recently used, unless the client has turned that off.
+    #[inline]
+    pub(crate) fn note_read(&self, key: &[u8], metadata: &Metadata) {
+        if self.touches_keys {
+            self.local.note_read(self.database, key, metadata);
+        }
     }
 
     /// Works like [`Context::use_key`], but refuses the command if the value is not a string.
@@ -178,6 +188,7 @@ impl<'a> Context<'a> {
             memory: None,
             database: Database::default(),
             is_full: false,
+            touches_keys: true,
             local,
         }
     }

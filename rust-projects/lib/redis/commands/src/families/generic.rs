@@ -54,6 +54,10 @@ pub(crate) fn exists(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Co
 
 /// `TOUCH key ...`: marks the keys as recently used, and returns the number of existing keys.
 pub(crate) fn touch(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
+    let context = Context {
+        touches_keys: true,
+        ..*context
+    };
     count_keys(&args[1..], |key| context.use_key(key))
 }
 

@@ -68,7 +68,7 @@ pub(crate) fn getex(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) ->
     let Some(old) = entry.metadata() else {
         return Ok(Reply::Null);
     };
-    context.local.note_read(context.database, key, old);
+    context.note_read(key, old);
 
     match options {
         GetexOptions::Leave => {}

@@ -173,6 +173,7 @@ fn dry_run(name: &[u8], request: &[Bytes], context: &Context<'_>) -> CommandResu
     let command = Command::parse(request).map_err(Stop::Refuse)?;
     command.subcommand().map_err(Stop::Refuse)?;
     Ok(user.denied(&command).map_or(Reply::OK, |action| {
-        Reply::bulk(format!("This user has no permissions to {action}"))
+        let name = user.name();
+        Reply::bulk(format!("User {name} has no permissions to {action}"))
     }))
 }

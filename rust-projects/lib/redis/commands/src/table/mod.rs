@@ -493,6 +493,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .access(KeyAccess::Write),
     connection("UNWATCH", 1, NO_KEYS).with(WHILE_LOADING),
     connection("WAIT", 3, NO_KEYS),
+    connection("WAITAOF", 4, NO_KEYS),
     connection("WATCH", -2, ALL_KEYS)
         .access(KeyAccess::Metadata)
         .with(NOT_QUEUED),
@@ -635,7 +636,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
     read("ZRANGEBYSCORE", -4, ONE_KEY, sorted_sets::zrangebyscore),
     write("ZRANGESTORE", -5, TWO_KEYS, sorted_sets::zrangestore)
         .access(KeyAccess::WriteFirstReadRest),
-    read("ZRANK", 3, ONE_KEY, sorted_sets::zrank),
+    read("ZRANK", -3, ONE_KEY, sorted_sets::zrank),
     write("ZREM", -3, ONE_KEY, sorted_sets::zrem)
         .with(FREES_SPACE)
         .access(KeyAccess::Write),
@@ -661,7 +662,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
         ONE_KEY,
         sorted_sets::zrevrangebyscore,
     ),
-    read("ZREVRANK", 3, ONE_KEY, sorted_sets::zrevrank),
+    read("ZREVRANK", -3, ONE_KEY, sorted_sets::zrevrank),
     read("ZSCAN", -3, ONE_KEY, sorted_sets::zscan),
     read("ZSCORE", 3, ONE_KEY, sorted_sets::zscore),
     read("ZUNION", -3, NO_KEYS, sorted_sets::zunion).with_keys(counted_keys::<1>),

@@ -53,7 +53,7 @@ pub(crate) fn is_in(category: &str, spec: &Spec, syntax: &Syntax) -> bool {
                     && spec.flags & (NO_DATA | ONLY_TIME) == 0
                     && syntax.name != "HELP"
             }
-            // WAIT and SORT are in this group, but belong to other categories.
+            // WAIT, WAITAOF and SORT are in this group, but belong to other categories.
             "keyspace" => syntax.group == "generic" && !has_tag("connection") && !has_tag("list"),
             "blocking" => spec.wait.is_some(),
             "pubsub" => syntax.group == "pubsub" && syntax.name != "HELP",
@@ -109,7 +109,7 @@ pub fn list_category(category: Option<&Bytes>) -> Reply {
 }
 
 /// Refuses a new rule that names an unknown command or category, which is probably a typing error.
-/// Accepts all commands of Redis 7.0, because rules for Redis often forbid those that are missing.
+/// Accepts all commands of Redis 7.2, because rules for Redis often forbid those that are missing.
 pub(super) fn check_rule(rule: &[u8]) -> RuleResult {
     let is_known = match &rule.to_ascii_lowercase()[..] {
         [b'+' | b'-', b'@', name @ ..] => {
@@ -136,7 +136,8 @@ impl User {
         let Some(action) = self.denied(command) else {
             return Ok(());
         };
-        let message = format!("NOPERM this user has no permissions to {action}");
+        let name = self.name();
+        let message = format!("NOPERM User {name} has no permissions to {action}");
         Err(Reply::error(message))
     }
 

@@ -1,4 +1,4 @@
-//! The commands of Redis 7.0 that this server does not have, and what to use instead.
+//! The commands of Redis 7.2 that this server does not have, and what to use instead.
 
 use resp::Reply;
 
@@ -31,7 +31,7 @@ pub(crate) const UNSUPPORTED: [(&str, &str); 10] = [
     ),
 ];
 
-/// Commands, and those of their subcommands in Redis 7.0 that this server does not have.
+/// Commands, and those of their subcommands in Redis 7.2 that this server does not have.
 pub(super) const MISSING_SUBCOMMANDS: [(&str, &str); 8] = [
     ("acl", "load log"),
     ("client", "pause unpause"),

@@ -90,7 +90,7 @@ impl<'a> Collection<'a> {
         let collection = Self::open_any(context, key, kinds)?;
         lookups::count(collection.exists());
         if let Some(metadata) = collection.entry.metadata() {
-            context.local.note_read(context.database, key, metadata);
+            context.note_read(key, metadata);
         }
         Ok(collection)
     }

@@ -51,8 +51,9 @@ fn cost(store: &Store, line: &str) -> Cost {
 #[test]
 fn command_without_an_effect_writes_nothing() {
     let store = &mut store_with_stream(0);
+    store.call("XGROUP CREATECONSUMER s g a");
     let lines = "XREADGROUP GROUP g a STREAMS s >, XAUTOCLAIM s g a 0 0, XCLAIM s g a 0 1, \
-        XACK s g 1, XDEL s 1, XTRIM s MAXLEN 0, XGROUP DELCONSUMER s g a";
+        XACK s g 1, XDEL s 1, XTRIM s MAXLEN 0, XGROUP DELCONSUMER s g b";
     for line in lines.split(", ") {
         assert_eq!(cost(store, line).written, 0, "{line}");
     }
@@ -152,7 +153,10 @@ fn only_idle_entries_are_claimed() {
         reply_text(store, "XPENDING s g - + 9"),
         "1-0 b 0 2 2-0 b 500 7"
     );
-    assert_eq!(reply_text(store, "XINFO CONSUMERS s g"), "a 0 30 b 2 0");
+    assert_eq!(
+        reply_text(store, "XINFO CONSUMERS s g"),
+        "a 0 30 30 b 2 0 0"
+    );
 }
 
 #[test]

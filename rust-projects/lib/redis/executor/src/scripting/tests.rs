@@ -61,6 +61,7 @@ impl Store {
             database: Database::default(),
             memory: None,
             is_full: self.is_full,
+            touches_keys: true,
             local: &LocalState::default(),
         };
         let mut batch = Batch::new();

@@ -230,6 +230,7 @@ impl Client {
                 "B",
             ),
             (session.reads_stale, "r"),
+            (session.is_no_touch, "T"),
         ];
         let flags = flags
             .map(|(is_set, flag)| if is_set { flag } else { "" })

@@ -87,8 +87,9 @@ impl Session {
                 .execute(self, ("SLOWLOG", &capitals(&args[1])), &args[2..]),
             // This UNWATCH was queued by MULTI: EXEC has already removed the watched keys.
             "UNWATCH" => Reply::OK,
-            // A server with replicas answers this itself.
+            // A server with replicas answers these itself. Any other has synced in its `prepare`.
             "WAIT" => Reply::Integer(0),
+            "WAITAOF" => Reply::Array(vec![Reply::Integer(1), Reply::Integer(0)]),
             // [`Session::admit`] handles all other commands, and never queues them.
             other => Reply::error(format!("ERR {other} is not allowed here")),
         }
@@ -224,6 +225,7 @@ impl Session {
             ("GETREDIR", _) => self.redirect(),
             ("TRACKINGINFO", _) => self.tracking_info(host.clients()),
             ("NO-EVICT", [mode]) => self.set_no_evict(mode, host),
+            ("NO-TOUCH", [mode]) => self.set_no_touch(mode),
             _ => Reply::error(SYNTAX),
         }
     }
@@ -247,6 +249,16 @@ impl Session {
             _ => return Reply::error(SYNTAX),
         };
         host.clients().set_eviction_order(self.id, order);
+        Reply::OK
+    }
+
+    /// `CLIENT NO-TOUCH ON | OFF`: chooses whether reads leave the eviction order unchanged.
+    fn set_no_touch(&mut self, mode: &[u8]) -> Reply {
+        self.touches_keys = match &capitals(mode)[..] {
+            "ON" => false,
+            "OFF" => true,
+            _ => return Reply::error(SYNTAX),
+        };
         Reply::OK
     }
 
@@ -287,12 +299,15 @@ impl Session {
     }
 }
 
-/// Checks the arguments of `WAIT replicas milliseconds`.
+/// Checks the arguments of `WAIT replicas milliseconds` or `WAITAOF local replicas milliseconds`.
 pub(super) fn check_wait(args: &[Bytes]) -> Result<(), Reply> {
-    let message = match (parse_i64(&args[1]), parse_i64(&args[2])) {
-        (None, _) => commands::NOT_AN_INTEGER,
-        (_, None) => "ERR timeout is not an integer or out of range",
-        (_, Some(..0)) => "ERR timeout is negative",
+    let numbers = Vec::from_iter(args[1..].iter().map(|number| parse_i64(number)));
+    let message = match numbers[..] {
+        [None, ..] | [_, None, _] => commands::NOT_AN_INTEGER,
+        [Some(..0 | 2..), _, _] => "ERR value is out of range, value must between 0 and 1",
+        [_, Some(..0), _] => "ERR value is out of range, must be positive",
+        [.., None] => "ERR timeout is not an integer or out of range",
+        [.., Some(..0)] => "ERR timeout is negative",
         _ => return Ok(()),
     };
     Err(Reply::error(message))

@@ -128,7 +128,7 @@ impl Session {
         if is_queued && changes_replies(&command) {
             return Err(Reply::error("ERR Command not allowed inside a transaction"));
         }
-        if command.name() == "WAIT" {
+        if matches!(command.name(), "WAIT" | "WAITAOF") {
             connection::check_wait(args)?;
         }
         Ok(command)

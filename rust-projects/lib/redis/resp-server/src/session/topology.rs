@@ -71,6 +71,7 @@ impl Topology {
             ("SENTINEL", Some(subcommand)) => self.sentinel(subcommand, command.args().get(2)),
             (_, Some("INFO")) => Reply::text(self.cluster_info()),
             (_, Some("MYID")) => Reply::bulk(redis_id(self.own_id)),
+            (_, Some("MYSHARDID")) => Reply::bulk(redis_id(0)),
             (_, Some("NODES")) => {
                 Reply::text(self.all().map(|node| self.node_line(node)).collect())
             }

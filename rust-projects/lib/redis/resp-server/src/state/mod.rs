@@ -53,6 +53,8 @@ pub struct Session {
     pub(crate) watched_keys: usize,
     pub(crate) has_failed_watch: bool,
     pub(crate) reads_stale: bool,
+    /// False after CLIENT NO-TOUCH ON.
+    pub(crate) touches_keys: bool,
     pub(crate) database: Database,
 }
 
@@ -80,6 +82,7 @@ impl Session {
             watched_keys: 0,
             has_failed_watch: false,
             reads_stale: false,
+            touches_keys: true,
             database: Database::default(),
         }
     }
@@ -116,10 +119,11 @@ impl Session {
         self.user.as_ref()
     }
 
-    /// Gives `request` the user and the consistency that the client has chosen.
+    /// Gives `request` the user and the modes that the client has chosen.
     #[inline]
     pub(crate) fn configure(&self, request: &mut Request) {
         request.set_sender(self.user.clone(), self.noloop_id());
+        request.set_touches_keys(self.touches_keys);
         if self.reads_stale {
             request.allow_stale_reads();
         }

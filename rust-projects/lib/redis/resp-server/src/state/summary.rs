@@ -33,6 +33,8 @@ pub(crate) struct SessionSummary {
     pub(crate) tracking: Option<Arc<Tracking>>,
     /// True after READONLY.
     pub(crate) reads_stale: bool,
+    /// True after CLIENT NO-TOUCH ON.
+    pub(crate) is_no_touch: bool,
     /// True after MONITOR.
     pub(crate) is_monitoring: bool,
     /// The result of [`Session::last_command`].
@@ -67,6 +69,7 @@ impl Session {
             subscriptions: self.subscriptions.counts(),
             tracking: self.tracking.clone(),
             reads_stale: self.reads_stale,
+            is_no_touch: !self.touches_keys,
             is_monitoring: self.is_monitoring,
             last_command: self.last_command,
             user: self.user.clone(),

@@ -171,7 +171,7 @@ fn replies_are_encoded_for_each_protocol_version() {
         (Reply::Boolean(false), ":0\r\n", "#f\r\n"),
         (Reply::Double(1.0), "$1\r\n1\r\n", ",1\r\n"),
         (Reply::Double(-0.25), "$5\r\n-0.25\r\n", ",-0.25\r\n"),
-        (Reply::Double(1e300), "$5\r\n1e300\r\n", ",1e300\r\n"),
+        (Reply::Double(1e300), "$6\r\n1e+300\r\n", ",1e+300\r\n"),
         (
             Reply::Double(f64::NEG_INFINITY),
             "$4\r\n-inf\r\n",
@@ -318,5 +318,16 @@ fn length_announced_by_a_reply_allocates_no_memory() {
         assert_eq!(parser.parse(&mut buf), Ok(None));
         parser.reserve(&mut buf);
         assert!(buf.capacity() <= 32 * 1024, "{} reserved", buf.capacity());
+    }
+}
+
+#[test]
+fn doubles_have_the_form_of_redis() {
+    // Valkey 9.1 replies with each of these texts if it is given as a score.
+    let texts = "0 inf 1799080089922167040 -4611686018427387904 4611686018427389000 5e+18 \
+        12345678901230000000 1.2345678901e+19 0.000001 1e-7 0.0012345678 -1.2345678e-4 \
+        9999.1234567 1.00001234567e+4 1700000000.123456 5e-324";
+    for text in texts.split(' ') {
+        assert_eq!(resp::format_double(text.parse().unwrap()), text.as_bytes());
     }
 }

@@ -21,7 +21,7 @@ use crate::support::TikvCluster;
 const START_MS: u64 = 1_700_000_000_000;
 
 /// Requests whose replies describe the server, each with a part of every real reply.
-const ABOUT_THE_SERVER: [(&str, &str); 9] = [
+const ABOUT_THE_SERVER: [(&str, &str); 10] = [
     ("BGSAVE", ""),
     ("BGSAVE SCHEDULE", ""),
     ("CLIENT INFO", "id="),
@@ -30,6 +30,7 @@ const ABOUT_THE_SERVER: [(&str, &str); 9] = [
     ("LASTSAVE", "  :"),
     ("SLOWLOG len", "  :"),
     ("WAIT 0 0", "  :"),
+    ("WAITAOF 1 0 0", ":1"),
     ("ATTEST GET key", "-ERR"),
 ];
 

@@ -227,26 +227,41 @@ pub(crate) fn zmscore(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> C
     })
 }
 
-/// `ZRANK key member`: returns the position of a member from the lowest score, or null.
+/// `ZRANK key member [WITHSCORE]`: returns the position of a member from the lowest score, or null.
 pub(crate) fn zrank(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     rank(args, context, Direction::Forward)
 }
 
-/// `ZREVRANK key member`: returns the position of a member from the highest score, or null.
+/// `ZREVRANK key member [WITHSCORE]`: works like ZRANK, from the highest score.
 pub(crate) fn zrevrank(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
     rank(args, context, Direction::Reverse)
 }
 
 fn rank(args: &[Bytes], context: &Context<'_>, direction: Direction) -> CommandResult {
-    let set = read(context, &args[1])?;
-    let Some(score) = set.score(&args[2])? else {
-        return Ok(Reply::Null);
+    let with_score = match &args[3..] {
+        [] => false,
+        [option] if option.eq_ignore_ascii_case(b"WITHSCORE") => true,
+        _ => return refuse(SYNTAX),
     };
 
-    let rank = set.rank(&Cut::at_member(score, &args[2], Side::Before))?;
-    Ok(match direction {
-        Direction::Forward => count(rank),
-        Direction::Reverse => count(set.len().saturating_sub(rank + 1)),
+    let set = read(context, &args[1])?;
+    let Some(score) = set.score(&args[2])? else {
+        return Ok(if with_score {
+            Reply::NullArray
+        } else {
+            Reply::Null
+        });
+    };
+
+    let lower = set.rank(&Cut::at_member(score, &args[2], Side::Before))?;
+    let rank = match direction {
+        Direction::Forward => count(lower),
+        Direction::Reverse => count(set.len().saturating_sub(lower + 1)),
+    };
+    Ok(if with_score {
+        Reply::Array(vec![rank, Reply::Double(score)])
+    } else {
+        rank
     })
 }
 

@@ -76,10 +76,13 @@ fn consumers(stream: &Stream<'_>, name: &[u8]) -> CommandResult {
     let group = stream.group(name)?.ok_or_else(|| no_group(stream, name))?;
     let now_ms = stream.collection.context.now.unix_ms();
     list(stream, stream.consumers(&group)?, |consumer| {
+        // Only the time of a consumer's last successful read or claim is stored.
+        let inactive_ms = now_ms.saturating_sub(consumer.seen_ms);
         Ok(Reply::map([
             ("name", Reply::Bulk(consumer.name)),
             ("pending", count(consumer.pending)),
-            ("idle", count(now_ms.saturating_sub(consumer.seen_ms))),
+            ("idle", count(inactive_ms)),
+            ("inactive", count(inactive_ms)),
         ]))
     })
 }
@@ -150,6 +153,7 @@ fn full_group(stream: &Stream<'_>, group: &Group, max: usize) -> CommandResult {
         Ok(Reply::map([
             ("name", Reply::Bulk(consumer.name.clone())),
             ("seen-time", count(consumer.seen_ms)),
+            ("active-time", count(consumer.seen_ms)),
             ("pel-count", count(consumer.pending)),
             ("pending", pending_of(Some(&consumer.name))?),
         ]))

@@ -177,6 +177,11 @@ impl<'a> Claim<'a> {
 
     /// Saves the stream. Returns the claimed entries and the deleted ids.
     fn finish(mut self, batch: &mut Batch) -> CommandResult<[Reply; 2]> {
+        if self.stream.consumer(&self.group, self.consumer)?.is_none() {
+            let event = touch_consumer(&mut self.stream, &mut self.group, self.consumer)?;
+            self.events.extend(event);
+        }
+
         self.stream.put_group(self.group)?;
         self.stream.collection.save(batch, &self.events)?;
         Ok([self.claimed.into_reply(), Reply::Array(self.deleted)])

@@ -250,7 +250,8 @@ fn entries_in<'a>(
 }
 
 /// Delivers the new entries if `id` is `>`, and otherwise the consumer's pending entries after
-/// `id`. Without new entries, it changes nothing: a change would wake the other waiting consumers.
+/// `id`. Without new entries, it only creates a missing consumer: a change by each attempt would
+/// wake the other waiting consumers.
 fn read_in_group(
     stream: &mut Stream<'_>,
     id: &[u8],
@@ -265,7 +266,13 @@ fn read_in_group(
         b"$" => return refuse("ERR The $ ID is meaningless in the context of XREADGROUP: use >"),
         b">" => match deliver_new(stream, &mut group, consumer, request, budget)? {
             Some(delivered) => delivered,
-            None => return Ok(None),
+            None => {
+                if stream.consumer(&group, consumer)?.is_none() {
+                    events.extend(touch_consumer(stream, &mut group, consumer)?);
+                    stream.put_group(group)?;
+                }
+                return Ok(None);
+            }
         },
         _ => deliver_again(stream, &group, consumer, parse_id(id)?, request, budget)?,
     };

@@ -62,6 +62,7 @@ impl Store {
             database: self.database,
             memory: None,
             is_full: self.is_full,
+            touches_keys: true,
             local: &self.local,
         };
         let mut batch = Batch::new();
