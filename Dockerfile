@@ -2,12 +2,13 @@
 #
 #   docker build -t keyproof .                                  from the sources
 #   docker build -t keyproof --build-arg PROGRAMS=archive .     in an unpacked release archive
-#   docker run -p 127.0.0.1:4000:4000 -v kvs-data:/data -v "$PWD/password:/run/password:ro" keyproof
+#   docker run -p 127.0.0.1:6379:6379 -v kvs-data:/data -v "$PWD/password:/run/password:ro" keyproof
 #   docker run keyproof kvs-node --help
 #
-# The password file must be mounted read-only, and user 1000 must be able to read it.
+# The password file must be mounted read-only, and user 1000 must be able to read it. The image also
+# takes the place of Redis's image, as docs/migration.md describes.
 
-# Any image with a shell and glibc 2.36 or later.
+# Debian 12 or later, or an image that derives from it.
 ARG BASE=debian:bookworm-slim
 # The stage that supplies the programs: `source` or `archive`.
 ARG PROGRAMS=source
@@ -23,9 +24,18 @@ COPY bin/kvs-server bin/kvs-client bin/kvs-node bin/kvs-admin /programs/
 FROM $PROGRAMS AS programs
 
 FROM $BASE
-RUN install -d -o 1000 -g 1000 -m 700 /data
+# Health checks call redis-cli.
+RUN command -v redis-cli || { \
+        apt-get update && apt-get install --yes --no-install-recommends redis-tools \
+        && rm -r /var/lib/apt/lists/*; }
+RUN ln -s "$(command -v redis-cli)" /usr/local/bin/valkey-cli \
+    && ln -s redis-server /usr/local/bin/valkey-server \
+    && install -d -o 1000 -g 1000 -m 700 /data
 COPY --from=programs /programs/ /usr/local/bin/
-USER 1000:1000
+COPY packaging/image/ /usr/local/bin/
+
 VOLUME /data
-EXPOSE 4000 2379 2380
-CMD ["kvs-server", "--data-dir", "/data", "--addr", "0.0.0.0:4000", "--password-file", "/run/password"]
+WORKDIR /data
+EXPOSE 6379 2379 2380
+ENTRYPOINT ["entrypoint"]
+CMD ["redis-server"]

@@ -62,7 +62,7 @@ spec:
   template:
     metadata: { labels: { app: kvs } }
     spec:
-      securityContext: { runAsNonRoot: true, fsGroup: 1000 }
+      securityContext: { runAsNonRoot: true, runAsUser: 1000, runAsGroup: 1000, fsGroup: 1000 }
       # Two nodes on one machine would fail together, and take the quorum with them.
       affinity:
         podAntiAffinity:

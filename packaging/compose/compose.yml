@@ -5,6 +5,7 @@ name: keyproof
 x-node: &node
   image: keyproof
   pull_policy: never
+  user: "1000:1000"
   command:
     - kvs-node
     - run
