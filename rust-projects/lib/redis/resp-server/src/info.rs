@@ -150,6 +150,9 @@ impl Info<'_> {
         let peak = PEAK_BYTES.fetch_max(bytes, Relaxed).max(bytes);
         self.set_memory("used_memory", bytes);
         self.set_memory("used_memory_peak", peak);
+
+        let percent = 100.0 * bytes as f64 / peak.max(1) as f64;
+        self.set("Memory", "used_memory_peak_perc", format!("{percent:.2}%"));
     }
 
     /// Adds the memory and the processor time of the process, if the system reports them.

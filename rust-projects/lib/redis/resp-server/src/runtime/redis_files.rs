@@ -45,6 +45,7 @@ impl RedisFiles {
         let name = quote(log.file_name().unwrap_or_default().as_ref());
         let dir = quote(&self.dir);
         let lines = [
+            "  # Use the redis-server of Redis or Valkey, not that of keyproof's image.",
             &format!(
                 "  redis-server --bind 127.0.0.1 --port 6399 --daemonize yes --dir {dir} --appendonly yes --{option} {name}"
             ),
