@@ -29,6 +29,7 @@ pub(super) enum Loss {
     ModuleData,
     HighDatabase,
     TooLarge,
+    LaterWrites,
 }
 
 impl Loss {
@@ -40,11 +41,14 @@ impl Loss {
             Self::ModuleData => "data of modules outside of keys, such as search indexes",
             Self::HighDatabase => "keys in a database above 15, which SWAPDB can move",
             Self::TooLarge => "keys whose name, value or element is too long for the target",
+            Self::LaterWrites => {
+                "writes after the snapshot, in this newer append-only file; let Redis SAVE again"
+            }
         }
     }
 }
 
-/// The key, user or module that a loss affects.
+/// The key, user, module or file that a loss affects.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Subject {
     /// `None` unless it is a key.

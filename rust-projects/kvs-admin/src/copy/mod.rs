@@ -291,6 +291,11 @@ fn copy_to_store(options: &Options) -> Result<Report, Failure> {
         add_users(&mut source, target.as_mut(), &mut losses)?;
         libraries = source.libraries()?;
     }
+    if let Endpoint::Rdb(snapshot) = &options.from
+        && let Some(log) = resp_server::RedisFiles::newer_than(snapshot)
+    {
+        losses.add(Loss::LaterWrites, log.display().to_string().into());
+    }
 
     let accepts_losses = options.accept_losses || !losses.is_empty() && losses.ask();
     if !accepts_losses && !losses.is_empty() {
@@ -369,9 +374,11 @@ fn add_users(
 }
 
 fn no_keys(source: &Endpoint) -> Failure {
-    Failure::Copy(format!(
-        "{source} has no keys to copy: check --from, --match and --at"
-    ))
+    let advice = match source {
+        Endpoint::Rdb(_) => "check --from and --match. If Redis was empty, just remove its files",
+        _ => "check --from, --match and --at",
+    };
+    Failure::Copy(format!("{source} has no keys to copy: {advice}"))
 }
 
 /// Fails if the copy must not write to `target`. Returns the marker if the copy continues an

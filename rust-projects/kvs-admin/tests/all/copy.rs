@@ -5,6 +5,7 @@ use std::net::{SocketAddr, TcpListener};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
+use std::time::Duration;
 
 use commands::keyspace;
 use resp::Reply;
@@ -326,6 +327,30 @@ fn one_shard_of_a_redis_cluster_is_not_taken_for_the_whole() {
 fn loss_kinds(report: &serde_json::Value) -> Vec<&str> {
     let losses = report["losses"].as_array().unwrap().iter();
     losses.map(|loss| loss["kind"].as_str().unwrap()).collect()
+}
+
+#[test]
+fn snapshot_beside_a_newer_append_only_file_needs_consent() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = |name: &str| dir.path().join(name).display().to_string();
+    let files = Path::new(env!("CARGO_MANIFEST_DIR")).join("../lib/redis/commands/tests/rdb");
+    std::fs::copy(files.join("redis-7.0.rdb"), path("dump.rdb")).unwrap();
+    std::fs::create_dir(path("log")).unwrap();
+    let manifest = std::fs::File::create(path("log/my.aof.manifest")).unwrap();
+    let mut command = copy(&path("dump.rdb"), &path("data"));
+
+    let saved_at = std::fs::metadata(path("dump.rdb"))
+        .unwrap()
+        .modified()
+        .unwrap();
+    manifest
+        .set_modified(saved_at + Duration::from_secs(1))
+        .unwrap();
+    let refusal = stderr(&command.output().unwrap());
+    assert!(refusal.contains("newer append-only file"), "{refusal}");
+
+    manifest.set_modified(saved_at).unwrap();
+    assert!(loss_kinds(&report(&command.output().unwrap())).is_empty());
 }
 
 #[test]

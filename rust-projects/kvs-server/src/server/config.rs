@@ -34,6 +34,9 @@ type StoreAddress = String;
 #[derive(Debug, Parser)]
 #[command(name = "kvs-server", version, after_help = EXAMPLES, arg = command_line::config_option())]
 #[command(override_usage = "kvs-server [REDIS_CONF]... [OPTIONS]")]
+#[command(args_override_self = true)]
+// `parse_args` translates `tls-ca-cert-file`, because its meaning depends on `tls-auth-clients`.
+#[command(mut_arg("client_tls_ca", |option| option.alias(None)))]
 #[command(mut_args = add_tls_alias, mut_arg("addr", without_default))]
 pub struct Args {
     /// Options for Redis clients.

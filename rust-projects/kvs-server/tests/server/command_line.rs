@@ -314,12 +314,17 @@ fn new_store_does_not_start_beside_the_data_of_redis() {
             "--dir=.",
             "--appendfilename appendonly.aof",
         ),
-        ("log/appendonly.aof.manifest", "", "--appenddirname log"),
+        (
+            "log/my.aof.manifest",
+            "",
+            "--appenddirname log --appendfilename my.aof",
+        ),
+        ("redis.db", "", "--from ./redis.db"),
     ] {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join(file);
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
-        std::fs::write(&path, "REDIS").unwrap();
+        std::fs::write(&path, "REDIS0011").unwrap();
 
         // The first attempt creates the store, which does not change the second one.
         for _ in 0..2 {

@@ -1,17 +1,18 @@
 //! The command line and the configuration file of `redis-server`.
 //!
 //! Each directive in [`table`] is translated into options, logged as needless, or refused. As in
-//! Redis, its last occurrence counts, and the command line comes after the files. Our own options
-//! take precedence over all directives.
+//! Redis, its last occurrence counts, and the command line comes after the files. Directives such as
+//! `port` and `dir` are merely other names for our options.
 
 mod table;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::ffi::OsString;
 use std::fmt::Display;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::os::unix::ffi::OsStringExt;
 use std::path::PathBuf;
 
 use command_line::ConfigLine;
@@ -19,11 +20,13 @@ use command_line::secrets::{MAX_BYTES, Secret};
 use resp_server::{Address, ClientOptions};
 
 use super::config::{Args, DEFAULT_LOG_LEVEL};
-use table::{Treatment, treatment};
+use table::{LISTS, Treatment, treatment};
 
 /// The default port with a configuration file as the first argument.
 const REDIS_PORT: u16 = 6379;
 const DATABASES: u64 = 16;
+/// The directives whose value is a password.
+const PASSWORDS: [&str; 3] = ["requirepass", "masterauth", "primaryauth"];
 
 /// Parses the arguments of `kvs-server`, which may be those of `redis-server`. The first one is the
 /// program's name. Exits like [`command_line::parse`] if one of our own options is invalid.
@@ -48,6 +51,12 @@ pub fn parse_args(arguments: Vec<OsString>) -> Result<Args, String> {
 
     let mut directives: Vec<_> = Result::from_iter(directives)?;
     directives.extend(given);
+    for directive in &directives {
+        if let Some(Treatment::Needless(_)) = treatment(&directive.name) {
+            directive.check_count()?;
+        }
+    }
+
     let default_port = (!files.is_empty()).then_some(REDIS_PORT);
     Directives::new(directives).apply(&mut args, default_port)?;
     Ok(args)
@@ -66,26 +75,33 @@ struct CommandLine {
 impl CommandLine {
     fn split(arguments: Vec<OsString>) -> Self {
         let mut line = Self::default();
-        let mut arguments = arguments.into_iter().peekable();
-        line.options.extend(arguments.next());
+        let mut arguments = VecDeque::from(arguments);
+        line.options.extend(arguments.pop_front());
 
         let is_file = |word: &OsString| !is_option(word) && word != "completions" && word != "help";
-        while let Some(file) = arguments.next_if(is_file) {
+        while let Some(file) = arguments.pop_front_if(|word| is_file(word)) {
             line.files.push(file.into());
         }
 
-        while let Some(argument) = arguments.next() {
+        while let Some(argument) = arguments.pop_front() {
+            if let Some(words) = joined_words(&argument) {
+                words
+                    .into_iter()
+                    .rev()
+                    .for_each(|word| arguments.push_front(word));
+                continue;
+            }
             let Some(mut directive) = Directive::from_argument(&argument) else {
                 line.options.push(argument);
                 continue;
             };
 
             // A password may look like an option.
-            if directive.name == "requirepass" && directive.values.is_empty() {
-                let password = arguments.next().map(OsString::into_encoded_bytes);
+            if PASSWORDS.contains(&&directive.name[..]) && directive.values.is_empty() {
+                let password = arguments.pop_front().map(OsString::into_encoded_bytes);
                 directive.values.extend(password);
             }
-            while let Some(value) = arguments.next_if(|word| !is_option(word)) {
+            while let Some(value) = arguments.pop_front_if(|word| !is_option(word)) {
                 directive.values.push(value.into_encoded_bytes());
             }
             line.directives.push(directive);
@@ -100,6 +116,20 @@ fn is_option(word: &OsString) -> bool {
         word.as_encoded_bytes(),
         [b'-', b'-' | b'a'..=b'z' | b'A'..=b'Z', ..]
     )
+}
+
+/// Splits an argument such as `--save 60 1`, which Redis reads like a line of its file. Returns
+/// `None` for any other argument.
+fn joined_words(argument: &OsString) -> Option<Vec<OsString>> {
+    let bytes = argument.as_encoded_bytes();
+    let separator = bytes.iter().find(|byte| b" =".contains(byte));
+    if !bytes.starts_with(b"--") || separator != Some(&b' ') {
+        return None;
+    }
+
+    let words = resp::split_words(bytes)?;
+    let words = words.iter().map(|word| OsString::from_vec(word.to_vec()));
+    Some(words.collect())
 }
 
 /// A directive of Redis. Messages never quote its values, which may be secret.
@@ -123,22 +153,30 @@ impl Directive {
         })
     }
 
-    /// Reads `--name`, `--name=value` or `--name values`. Returns `None` for any other argument.
+    /// Reads `--name` or `--name=value`. Returns `None` for any other argument.
     fn from_argument(argument: &OsString) -> Option<Self> {
-        let text = argument.to_str()?.strip_prefix("--")?;
-        let (name, rest) = text.split_at(text.find([' ', '=']).unwrap_or(text.len()));
-        let name = name.to_ascii_lowercase();
+        let mut parts = argument.to_str()?.strip_prefix("--")?.splitn(2, '=');
+        let name = parts.next()?.to_ascii_lowercase();
         treatment(&name)?;
 
-        let values = match rest.strip_prefix('=') {
-            Some(value) => vec![value.into()],
-            None => rest.split_whitespace().map(Vec::from).collect(),
-        };
         Some(Self {
             label: format!("--{name}"),
             name,
-            values,
+            values: parts.map(Vec::from).collect(),
         })
+    }
+
+    /// Fails if a needless directive has swallowed other words, such as a password or a file.
+    fn check_count(&self) -> Result<(), String> {
+        let is_valid = match &self.name[..] {
+            "save" => self
+                .text()
+                .split_whitespace()
+                .all(|it| it.parse::<u64>().is_ok()),
+            name => self.values.len() == 1 || LISTS.contains(&name),
+        };
+        let advice = "wrong number of values; a configuration file must come before all options";
+        is_valid.then_some(()).ok_or_else(|| self.error(advice))
     }
 
     fn error(&self, why: impl Display) -> String {
@@ -268,40 +306,52 @@ impl Directives {
 
     /// Redis can serve TLS and plaintext on two ports. We serve one of them on all TCP addresses.
     fn set_tls(&self, clients: &mut ClientOptions) -> Result<(), String> {
-        let tls_port = self.get("tls-port").filter(|port| port.text() != "0");
-        if let Some(directive) = tls_port {
-            let port = directive.text().parse();
-            let port = port.map_err(|_| directive.error("expected a port"))?;
-            if clients.port != Some(0) {
-                return Err(directive.error("all TCP addresses then use TLS, so set `port 0`"));
+        let tls_port = self.get("tls-port");
+        let has_certificate = clients.client_tls_cert.is_some();
+        match tls_port {
+            Some(directive) if directive.text() == "0" && has_certificate => {
+                return Err(directive.error("a certificate turns TLS on: remove tls-cert-file too"));
             }
-            if clients.client_tls_cert.is_none() {
-                return Err(directive.error("set tls-cert-file and tls-key-file too"));
+            Some(directive) if directive.text() != "0" => {
+                let port = directive.text().parse();
+                let port = port.map_err(|_| directive.error("expected a port"))?;
+                if clients.port != Some(0) {
+                    return Err(directive.error("all TCP addresses then use TLS, so set `port 0`"));
+                }
+                if !has_certificate {
+                    return Err(directive.error("set tls-cert-file and tls-key-file too"));
+                }
+                clients.port = Some(port);
             }
-            clients.port = Some(port);
+            _ => {}
         }
 
-        // As in Redis, a TLS port requires client certificates by default.
-        let Some(directive) = self.get("tls-auth-clients") else {
-            return match tls_port {
-                Some(port) if clients.client_tls_ca.is_none() => {
-                    Err(port.error("set tls-ca-cert-file, or `tls-auth-clients no`"))
-                }
-                _ => Ok(()),
-            };
-        };
-        if !directive.choose(&[("yes", true), ("no", false), ("optional", false)])? {
-            clients.client_tls_ca = None;
-        } else if clients.client_tls_cert.is_some() && clients.client_tls_ca.is_none() {
-            return Err(directive.error("set tls-ca-cert-file too"));
+        // As in Redis, clients need certificates by default. --client-tls-ca always requires them.
+        let authentication = self.get("tls-auth-clients");
+        let choices = [("yes", true), ("no", false), ("optional", false)];
+        let is_required = authentication.map_or(Ok(true), |it| it.choose(&choices))?;
+        if !is_required || clients.client_tls_ca.is_some() {
+            return Ok(());
         }
-        Ok(())
+
+        clients.client_tls_ca = self.get("tls-ca-cert-file").map(|it| it.text().into());
+        match authentication.or(tls_port) {
+            Some(directive) if has_certificate && clients.client_tls_ca.is_none() => {
+                Err(directive.error("set tls-ca-cert-file, or `tls-auth-clients no`"))
+            }
+            _ => Ok(()),
+        }
     }
 
     fn set_addresses(&self, args: &mut Args, default_port: Option<u16>) -> Result<(), String> {
         let clients = &mut args.clients;
         let socket = self.get("unixsocket");
         let bind = self.0.get("bind");
+
+        // Without a file of Redis, port 0 asks for a free port.
+        if default_port.is_some() && clients.port == Some(0) && socket.is_none() {
+            return Err("`port 0` turns TCP off: set unixsocket or tls-port too".to_owned());
+        }
 
         if !clients.addr.is_empty() {
             if bind.is_some() {

@@ -24,8 +24,8 @@ const USE_ACL_COMMANDS: &str = "create users with ACL SETUSER, which stores them
 /// for all names with that beginning. The first match counts.
 pub(super) const TABLE: &[(&str, Treatment)] = &[
     (
-        "bind unixsocket tls-port tls-auth-clients requirepass protected-mode loglevel \
-         proto-max-bulk-len databases",
+        "bind unixsocket tls-port tls-auth-clients tls-ca-cert-file requirepass protected-mode \
+         loglevel proto-max-bulk-len databases",
         Translated,
     ),
     ("replicaof slaveof", Only(&["no one"], USE_A_CLUSTER)),
@@ -140,6 +140,17 @@ pub(super) const TABLE: &[(&str, Treatment)] = &[
          extended-redis-compatibility",
         Needless("they tune parts of Redis that this server does not have"),
     ),
+];
+
+/// The needless directives that take several values, apart from `save`.
+pub(super) const LISTS: &[&str] = &[
+    "client-output-buffer-limit",
+    "ignore-warnings",
+    "latency-tracking-info-percentiles",
+    "oom-score-adj-values",
+    "rdma-bind",
+    "shutdown-on-sigint",
+    "shutdown-on-sigterm",
 ];
 
 /// Returns the treatment of the directive `name`, which is in lower case; `None` if it is unknown.

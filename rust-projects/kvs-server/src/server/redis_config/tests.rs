@@ -3,7 +3,7 @@ use clap::CommandFactory;
 use super::*;
 
 /// Parses a command line whose arguments are separated by spaces. `CONF` stands for a file with
-/// the text `conf`, and `''` for an empty argument.
+/// the text `conf`, `''` for an empty argument, and `+` for a space within an argument.
 fn parse(conf: &str, line: &str) -> Result<Args, String> {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, conf).unwrap();
@@ -11,7 +11,7 @@ fn parse(conf: &str, line: &str) -> Result<Args, String> {
     let words = line.split_whitespace().map(|word| match word {
         "CONF" => file.path().into(),
         "''" => OsString::new(),
-        _ => word.into(),
+        _ => word.replace('+', " ").into(),
     });
     parse_args(["kvs-server".into()].into_iter().chain(words).collect())
 }
@@ -33,6 +33,7 @@ fn addresses_follow_the_last_directives() {
         ("", "", "127.0.0.1:4000"),
         ("", "--save 60 1 -p 7", "127.0.0.1:7"),
         ("", "CONF", "127.0.0.1:6379"),
+        ("", "--port 1 --port+2", "127.0.0.1:2"),
         ("port 1\nPORT 2", "CONF", "127.0.0.1:2"),
         ("bind *", "--config CONF", "0.0.0.0:4000"),
         (
@@ -63,6 +64,9 @@ fn password_is_read_as_redis_reads_it() {
         ("", "--requirepass --save --appendonly yes", Some("--save")),
         ("", "--requirepass=a=b", Some("a=b")),
         ("requirepass \"a b\\x21\"", "CONF", Some("a b!")),
+        ("", "--appendonly+yes+--requirepass+\"a+b\"", Some("a b")),
+        ("", "--requirepass --a+b", Some("--a b")),
+        ("", "--masterauth --a", None),
         ("requirepass =a#", "CONF", Some("=a#")),
         ("requirepass a", "CONF --requirepass ''", None),
     ] {
@@ -104,7 +108,11 @@ fn directive_that_cannot_be_honoured_names_the_alternative() {
             "tls-ca-cert-file",
         ),
         ("--tls-protocols TLSv1.3", "1.2 and 1.3"),
+        ("--tls-port 0 --tls-cert-file c", "remove tls-cert-file"),
         ("--loglevel loud", "notice"),
+        ("--save 60 1 s3cret.conf --save 1 1", "before all options"),
+        ("--appendonly yes requirepass s3cret", "number of values"),
+        ("CONF --port 0", "unixsocket"),
     ] {
         let error = parse("", line).unwrap_err();
         assert!(error.contains(advice), "{line}: {error}");
@@ -112,4 +120,21 @@ fn directive_that_cannot_be_honoured_names_the_alternative() {
     }
 
     parse("daemonize yes", "CONF --daemonize no").unwrap();
+}
+
+#[test]
+fn tls_auth_clients_decides_only_about_the_ca_of_redis() {
+    let conf = "port 0\ntls-port 1\ntls-cert-file c\ntls-key-file k\ntls-ca-cert-file theirs";
+    for (line, expected) in [
+        ("CONF", Some("theirs")),
+        ("CONF --tls-auth-clients no", None),
+        (
+            "CONF --tls-auth-clients no --client-tls-ca ours",
+            Some("ours"),
+        ),
+        ("CONF --tls-ca ours", Some("ours")),
+    ] {
+        let clients = parse(conf, line).unwrap().clients;
+        assert_eq!(clients.client_tls_ca, expected.map(PathBuf::from), "{line}");
+    }
 }

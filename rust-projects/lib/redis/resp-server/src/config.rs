@@ -316,7 +316,12 @@ fn mode(text: &str) -> Result<u32, &'static str> {
     let mode = u32::from_str_radix(text, 8)
         .ok()
         .filter(|&mode| mode <= 0o777);
-    mode.ok_or("expected three octal digits, as in 660")
+
+    // As in Redis, 0 selects the default.
+    match mode.ok_or("expected three octal digits, as in 660")? {
+        0 => Ok(ClientOptions::default().socket_mode),
+        mode => Ok(mode),
+    }
 }
 
 /// Parses a number of bytes. As in Redis, `1kb` is 1024 bytes, and `1k` is 1000.

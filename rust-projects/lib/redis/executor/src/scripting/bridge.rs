@@ -380,7 +380,7 @@ fn copy_text(value: Value<'_>, shared: &mut BytesMut) -> Option<Bytes> {
         Value::String(text) => Some(copy(text)),
         Value::Number(number) => Some(match as_integer(number) {
             Some(integer) => copy(itoa::Buffer::new().format(integer).as_bytes()),
-            None => copy(number.to_string().as_bytes()),
+            None => copy(&resp::format_double(number)),
         }),
         _ => None,
     }
