@@ -46,7 +46,8 @@ pub fn parse_from<A: Parser>(arguments: Vec<OsString>) -> A {
 }
 
 /// Like [`parse_from`], for a server that reads the configuration `files` before that of
-/// `--config`. `keeps` sees each of their lines first, and returns false if it has taken care of it.
+/// `--config`. `keeps` sees each of their lines first, and returns false if it has taken care of
+/// it.
 #[must_use]
 pub fn parse_with_files<A: Parser>(
     mut arguments: Vec<OsString>,

@@ -1,8 +1,8 @@
 //! The command line and the configuration file of `redis-server`.
 //!
 //! Each directive in [`table`] is translated into options, logged as needless, or refused. As in
-//! Redis, its last occurrence counts, and the command line comes after the files. Directives such as
-//! `port` and `dir` are merely other names for our options.
+//! Redis, its last occurrence counts, and the command line comes after the files. Directives such
+//! as `port` and `dir` are merely other names for our options.
 
 mod table;
 #[cfg(test)]
