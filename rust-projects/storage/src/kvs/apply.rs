@@ -231,7 +231,7 @@ impl ApplyStep<'_> {
         };
 
         match self.writer.columns.keys(columns.clone()) {
-            0 => {}
+            0 => return,
             1..clearing::MIN_KEYS => self.delete_each_key(range),
             keys => {
                 // The clearing holds one more reference to the record, until it is finished.
@@ -241,6 +241,7 @@ impl ApplyStep<'_> {
                 self.shared.clearings.add(Clearing { columns, tombstone });
             }
         }
+        self.shared.stall_after_clearing(self.writer);
     }
 
     fn delete_each_key(&mut self, range: &KeyRange) {

@@ -313,6 +313,35 @@ mod tests {
     }
 
     #[test]
+    fn writer_stalls_after_clearing_an_overfull_index() {
+        const SEGMENT_BYTES: u64 = 100_000;
+        let options = Options {
+            files: Arc::new(FaultFs::new()),
+            segment_bytes: SEGMENT_BYTES,
+            memory: MemoryPool::new(Ceilings {
+                total: SEGMENT_BYTES,
+                resident: SEGMENT_BYTES,
+            }),
+            reserve_bytes: 0,
+            ..Options::default().with_sync(SyncPolicy::Never)
+        };
+        let engine = LogEngine::open(Path::new("/data"), options).unwrap();
+        for number in 0..10 {
+            let key = [&b"k"[..], &[number; 50_000]].concat();
+            engine.put(&key, b"").unwrap();
+        }
+        // The snapshot keeps the keys in the index, so the stall lasts for its whole time.
+        let _snapshot = crate::Snapshots::snapshot(&engine).unwrap();
+
+        let began = Instant::now();
+        let column = crate::KeyRange::prefix(b"k");
+        engine
+            .submit(crate::Batch::new().delete_range(column))
+            .unwrap();
+        assert!(engine.write_stall().is_some() || began.elapsed() >= Duration::from_secs(3));
+    }
+
+    #[test]
     #[cfg(debug_assertions)]
     fn panic_during_a_change_of_the_index_poisons_the_engine() {
         let options = Options {

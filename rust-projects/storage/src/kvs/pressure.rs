@@ -203,6 +203,14 @@ impl EngineInner {
         writer.stall_end = Some(end.min(now + MAX_STALL));
     }
 
+    /// Makes the next writes wait until background work has freed the memory of a deleted column,
+    /// if the index has none left. The caller would otherwise reject writes to an empty store.
+    pub(super) fn stall_after_clearing(&self, writer: &mut Writer) {
+        if self.is_index_too_large() && self.options.background {
+            writer.stall_end = Some(Instant::now() + MAX_STALL);
+        }
+    }
+
     /// Returns the current stall. It ends early if compaction catches up.
     #[inline]
     pub(super) fn write_stall(&self) -> Option<WriteStall> {
@@ -212,11 +220,11 @@ impl EngineInner {
 
         let writer = self.writer.lock();
         let remaining = writer.stall_end?.checked_duration_since(Instant::now())?;
-        self.is_compaction_behind(writer.census.size())
-            .then(|| WriteStall {
-                delay: remaining.min(STALL_STEP),
-                is_urgent: self.options.memory.pressure() == Pressure::Exhausted,
-            })
+        let is_behind = self.clearings.exist() || self.is_compaction_behind(writer.census.size());
+        is_behind.then(|| WriteStall {
+            delay: remaining.min(STALL_STEP),
+            is_urgent: self.options.memory.pressure() == Pressure::Exhausted,
+        })
     }
 
     /// Sleeps until the stall ends, but at most for [`MAX_STALL`]: other writers may extend it.
