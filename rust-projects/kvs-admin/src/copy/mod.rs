@@ -291,11 +291,7 @@ fn copy_to_store(options: &Options) -> Result<Report, Failure> {
         add_users(&mut source, target.as_mut(), &mut losses)?;
         libraries = source.libraries()?;
     }
-    if let Endpoint::Rdb(snapshot) = &options.from
-        && let Some(log) = resp_server::RedisFiles::newer_than(snapshot)
-    {
-        losses.add(Loss::LaterWrites, log.display().to_string().into());
-    }
+    add_later_writes(&options.from, &mut losses);
 
     let accepts_losses = options.accept_losses || !losses.is_empty() && losses.ask();
     if !accepts_losses && !losses.is_empty() {
@@ -371,6 +367,15 @@ fn add_users(
         losses.add(Loss::Users, name);
     }
     Ok(())
+}
+
+/// Adds the append-only file beside an RDB file to `losses`, if it is the newer one.
+fn add_later_writes(source: &Endpoint, losses: &mut Losses) {
+    if let Endpoint::Rdb(snapshot) = source
+        && let Some(log) = resp_server::RedisFiles::newer_than(snapshot)
+    {
+        losses.add(Loss::LaterWrites, log.display().to_string().into());
+    }
 }
 
 fn no_keys(source: &Endpoint) -> Failure {
