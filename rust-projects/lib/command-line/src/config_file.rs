@@ -66,8 +66,8 @@ pub(crate) fn is_supported(command: &Command) -> bool {
     command.get_arguments().any(|option| option.get_id() == ID)
 }
 
-/// Returns the arguments that `files` and the file of `--config` add to `given`. `keeps` sees each
-/// line first, and returns false if it has taken care of it.
+/// Returns the arguments that `files` and the file of `--config` add to `given`. Skips the lines
+/// for which `keeps` returns false.
 pub(crate) fn arguments(
     command: &Command,
     given: &[OsString],

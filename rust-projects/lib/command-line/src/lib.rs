@@ -46,8 +46,7 @@ pub fn parse_from<A: Parser>(arguments: Vec<OsString>) -> A {
 }
 
 /// Like [`parse_from`], for a server that reads the configuration `files` before that of
-/// `--config`. `keeps` sees each of their lines first, and returns false if it has taken care of
-/// it.
+/// `--config`. `keeps` filters their lines: it returns false for those that the caller handles.
 #[must_use]
 pub fn parse_with_files<A: Parser>(
     mut arguments: Vec<OsString>,

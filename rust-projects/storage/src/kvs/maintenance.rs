@@ -275,8 +275,8 @@ mod tests {
     use crate::pool::{Ceilings, MemoryPool};
     use crate::{Durability, Engine};
 
-    #[test]
-    fn writer_stalls_while_deleted_keys_overfill_the_index() {
+    /// Opens an engine whose index exceeds its ceiling with a few long keys.
+    fn open_with_little_memory() -> LogEngine {
         const SEGMENT_BYTES: u64 = 100_000;
         let options = Options {
             files: Arc::new(FaultFs::new()),
@@ -288,7 +288,12 @@ mod tests {
             reserve_bytes: 0,
             ..Options::default().with_sync(SyncPolicy::Never)
         };
-        let engine = LogEngine::open(Path::new("/data"), options).unwrap();
+        LogEngine::open(Path::new("/data"), options).unwrap()
+    }
+
+    #[test]
+    fn writer_stalls_while_deleted_keys_overfill_the_index() {
+        let engine = open_with_little_memory();
         // The snapshot keeps compaction from removing the keys, so the last write waits for its
         // whole time.
         let keys: Vec<Vec<u8>> = (0..10).map(|number| vec![number; 50_000]).collect();
@@ -314,18 +319,7 @@ mod tests {
 
     #[test]
     fn writer_stalls_after_clearing_an_overfull_index() {
-        const SEGMENT_BYTES: u64 = 100_000;
-        let options = Options {
-            files: Arc::new(FaultFs::new()),
-            segment_bytes: SEGMENT_BYTES,
-            memory: MemoryPool::new(Ceilings {
-                total: SEGMENT_BYTES,
-                resident: SEGMENT_BYTES,
-            }),
-            reserve_bytes: 0,
-            ..Options::default().with_sync(SyncPolicy::Never)
-        };
-        let engine = LogEngine::open(Path::new("/data"), options).unwrap();
+        let engine = open_with_little_memory();
         for number in 0..10 {
             let key = [&b"k"[..], &[number; 50_000]].concat();
             engine.put(&key, b"").unwrap();

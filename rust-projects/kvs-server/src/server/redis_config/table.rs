@@ -5,7 +5,7 @@
 
 use Treatment::{Needless, Only, Translated};
 
-/// What the server does with a directive.
+/// The handling of a `redis.conf` directive: translated, ignored, or restricted to some values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Treatment {
     /// [`Directives::apply`](super::Directives::apply) turns it into options.
