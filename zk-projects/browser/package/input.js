@@ -32,7 +32,7 @@ export function toInteger(value) {
   if (typeof value === "bigint" || typeof value === "boolean" || Number.isSafeInteger(value)) return BigInt(value);
   if (typeof value !== "string") return undefined;
 
-  const [, sign, digits] = /^(-?)(\d+|0x[\da-f]+|0b[01]+)$/i.exec(value.trim()) ?? [];
+  const [, sign, digits] = /^([-+]?)(\d+|0x[\da-f]+|0o[0-7]+|0b[01]+)$/i.exec(value.trim()) ?? [];
   if (digits === undefined) return undefined;
-  return sign ? -BigInt(digits) : BigInt(digits);
+  return sign === "-" ? -BigInt(digits) : BigInt(digits);
 }

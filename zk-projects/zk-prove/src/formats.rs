@@ -30,6 +30,8 @@ const DETECTION_BYTES: usize = 4096;
 /// Number of hexadecimal digits of the digest in the name of a backup.
 const BACKUP_DIGITS: usize = 16;
 
+const SLOW_GENERATOR: &str = "this witness generator runs many times slower than usual, because its field library was not recognised. Use the file as circom 2.0.0 to 2.2.3 writes it, without wasm-opt or wasm-strip";
+
 /// The kinds of files that users can confuse.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
@@ -244,6 +246,9 @@ pub(crate) fn read_calculator(path: &Path, limits: Limits) -> Result<Calculator,
     let read = |bytes| Calculator::new(bytes, limits);
     let bytes = paths::read(path)?;
     let calculator = parse(path, &bytes, Kind::WitnessProgram, read)?.with_log(print_log);
+    if !calculator.is_patched() {
+        print_log(&format!("{}: {SLOW_GENERATOR}", path.display()));
+    }
 
     let name = path.file_name().unwrap_or_default();
     let sym = path.with_file_name("..").join(name).with_extension("sym");

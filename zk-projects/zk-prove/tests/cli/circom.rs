@@ -105,6 +105,22 @@ fn key_of_snarkjs_needs_a_contribution_and_its_own_powers() {
 }
 
 #[test]
+fn generator_on_the_slow_path_gets_a_notice() {
+    let place = circuit_files();
+    let calculate = || ends_with(0, place.path(), "wtns calculate circuit.wasm input.json new.wtns");
+    assert!(!calculate().contains("slower"));
+
+    // As after `wasm-strip`, the library's first function cannot be found by its name.
+    let path = place.path().join("circuit.wasm");
+    let mut wasm = fs::read(&path).unwrap();
+    let name = b"Fr_int_copy";
+    let start = wasm.windows(name.len()).rposition(|bytes| bytes == name);
+    wasm[start.unwrap()] = b'X';
+    fs::write(path, wasm).unwrap();
+    assert!(calculate().contains("slower"));
+}
+
+#[test]
 fn file_of_the_wrong_kind_is_named_with_a_remedy() {
     let place = circuit_files();
     for (command, remedy) in [

@@ -5,9 +5,9 @@
 //! { "root": "1234", "secret": -1, "path": [["1", "2"], ["3", "4"]] }
 //! ```
 //!
-//! A number is a decimal string, a hexadecimal string after `0x`, a JSON integer below 2^64, `true`
-//! or `false`; a minus sign makes it `r` minus the number. A number that is not below r is refused,
-//! while snarkjs reduces it. Lists are flattened in order. A repeated name is refused.
+//! A number is a string (decimal, or with the prefix `0x`, `0o` or `0b`), a JSON integer
+//! below 2^64, a whole float below 2^53 such as `200.0`, `true` or `false`. A minus sign makes it
+//! `r` minus the number. A number that is not below r is refused, while snarkjs reduces it. Lists are flattened in order. A repeated name is refused.
 //!
 //! A bus is an object, or a list of its numbers. The fields of an object become signals with names
 //! such as `points[1].x`.
@@ -16,16 +16,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use ark_bn254::Fr;
+use ark_ff::{BigInt, PrimeField};
+use ruint::aliases::U256;
 use serde::de::{Deserialize, DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use zeroize::Zeroize;
 
-use proof::field_text::{parse, parse_decimal};
 use proof::files::json::{JsonError, read_document};
 use proof::input::Input;
 
 /// Maximum length of a signal's name. The name of a bus is repeated for each field, so a small file
 /// with a long name could fill the memory.
 const MAX_NAME_BYTES: usize = 1024;
+/// The largest float that is not the rounded value of another integer: 2^53 - 1.
+const MAX_SAFE_INTEGER: f64 = 9_007_199_254_740_991.0;
 
 /// The values of a circuit's input signals, by name. Wiped when dropped.
 #[derive(Clone, PartialEq, Eq)]
@@ -170,7 +173,7 @@ impl<'de> Visitor<'de> for Value<'_> {
     type Value = ();
 
     fn expecting(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.write_str("an integer (as a string if it is not below 2^64), a list or an object")
+        out.write_str("an integer, a list or an object")
     }
 
     fn visit_bool<E: Error>(self, bit: bool) -> Result<(), E> {
@@ -187,20 +190,26 @@ impl<'de> Visitor<'de> for Value<'_> {
         Ok(())
     }
 
-    fn visit_str<E: Error>(self, text: &str) -> Result<(), E> {
-        let digits = text.strip_prefix('-').unwrap_or(text);
-        let number: Result<Fr, _> = match digits.trim_start_matches('0') {
-            _ if digits.starts_with("0x") => parse(digits),
-            "" if !digits.is_empty() => parse_decimal("0"),
-            without_zeros => parse_decimal(without_zeros),
-        };
-        let number = number.map_err(E::custom)?;
+    /// Python writes whole floats as `200.0`. An integer of more than 64 bits also arrives here.
+    fn visit_f64<E: Error>(self, number: f64) -> Result<(), E> {
+        if number.fract() != 0.0 {
+            return Err(E::custom("expected an integer, but found a fraction"));
+        }
+        if number.abs() > MAX_SAFE_INTEGER {
+            return Err(E::custom(
+                "a JSON number of this size may have been rounded: write it as a string",
+            ));
+        }
+        self.visit_i64(number as i64)
+    }
 
-        self.push(if digits.len() < text.len() {
-            -number
-        } else {
-            number
-        });
+    fn visit_str<E: Error>(self, text: &str) -> Result<(), E> {
+        let text = text.trim();
+        let number = match text.strip_prefix('-') {
+            Some(magnitude) => parse_magnitude(magnitude).map(|number| -number),
+            None => parse_magnitude(text.strip_prefix('+').unwrap_or(text)),
+        };
+        self.push(number.map_err(E::custom)?);
         Ok(())
     }
 
@@ -242,4 +251,21 @@ impl<'de> Visitor<'de> for Value<'_> {
             self.inputs,
         )
     }
+}
+
+/// Parses an unsigned integer in a notation of JavaScript's `BigInt`, which snarkjs uses.
+fn parse_magnitude(text: &str) -> Result<Fr, &'static str> {
+    let (radix, digits) = match text.split_at_checked(2) {
+        Some(("0x" | "0X", digits)) => (16, digits),
+        Some(("0o" | "0O", digits)) => (8, digits),
+        Some(("0b" | "0B", digits)) => (2, digits),
+        _ => (10, text),
+    };
+    if digits.is_empty() || !digits.chars().all(|digit| digit.is_digit(radix)) {
+        return Err("not a number: expected digits, which may follow a sign and 0x, 0o or 0b");
+    }
+
+    let integer = U256::from_str_radix(digits, radix.into()).ok();
+    let element = integer.and_then(|integer| Fr::from_bigint(BigInt(integer.into_limbs())));
+    element.ok_or("the number is not below the field's modulus")
 }

@@ -182,6 +182,7 @@ impl std::error::Error for Exception {}
 pub struct Calculator {
     module: Module,
     initializers: Arc<[Initializer]>,
+    is_patched: bool,
     limits: Limits,
     /// Names of the main component's signals, if they are known.
     signals: Vec<String>,
@@ -212,6 +213,7 @@ impl Calculator {
             let module = Module::new(&engine, &patched.wasm).ok()?;
             Some((module, patched.initializers))
         });
+        let is_patched = patched.is_some();
         let (module, initializers) = match patched {
             Some(patched) => patched,
             None => match Module::new(&engine, wasm) {
@@ -228,10 +230,18 @@ impl Calculator {
         Ok(Self {
             module,
             initializers: initializers.into(),
+            is_patched,
             limits,
             signals: Vec::new(),
             log: None,
         })
+    }
+
+    /// Returns whether native code does the field arithmetic. If the generator's field library is
+    /// unknown, the interpreter runs that too, and takes 6 to 29 times as long.
+    #[must_use]
+    pub fn is_patched(&self) -> bool {
+        self.is_patched
     }
 
     /// Lets errors name missing inputs. `sym` is the content of the circuit's `.sym` file.

@@ -116,11 +116,10 @@ fn non_numeric_inputs_are_refused_without_showing_their_value() {
     says(r#"{"a":8765.5}"#, "a", "expected an integer");
     says(r#"{"a":{"b":"8765x"}}"#, "a.b", "not a number");
     says(r#"{"a":null}"#, "a", "expected an integer");
-    says(
-        r#"{"a":87650000000000000000000}"#,
-        "a",
-        "expected an integer",
-    );
+    says(r#"{"a":87650000000000000000000}"#, "a", "as a string");
+    says(r#"{"a":9007199254740992.0}"#, "a", "as a string");
+    says(r#"{"a":"0b8765"}"#, "a", "not a number");
+    says(r#"{"a":"87_65"}"#, "a", "not a number");
     says(r#"{"a":1,"a":8765}"#, ".", "the signal a occurs twice");
     says(r#"{"p":{"x":1},"p.x":8765}"#, ".", "p.x occurs twice");
     says(
@@ -140,10 +139,25 @@ fn non_numeric_inputs_are_refused_without_showing_their_value() {
 
 #[test]
 fn numbers_are_read_in_the_notations_of_snarkjs() {
-    let inputs =
-        read_inputs(br#"{"a":["0x1F","-0x2","007","00",true,false]}"#).expect("well formed");
-    let expected = [("a".to_owned(), [31, -2, 7, 0, 1, 0].map(Fr::from).to_vec())];
-    assert_eq!(inputs, expected.into_iter().collect());
+    for (notation, number) in [
+        (r#""0x1F""#, 31),
+        (r#""-0X2""#, -2),
+        (r#""0o17""#, 15),
+        (r#""0b111""#, 7),
+        (r#""007""#, 7),
+        (r#"" +7 ""#, 7),
+        ("true", 1),
+        ("false", 0),
+        ("200.0", 200),
+        ("-0.0", 0),
+        ("-2e3", -2000),
+        ("9007199254740991.0", (1_i64 << 53) - 1),
+        ("9007199254740989.0", (1_i64 << 53) - 3),
+    ] {
+        let inputs = read_inputs(format!(r#"{{"a":{notation}}}"#).as_bytes()).expect(notation);
+        let expected = [("a".to_owned(), vec![Fr::from(number)])];
+        assert_eq!(inputs, expected.into_iter().collect(), "{notation}");
+    }
 }
 
 #[test]

@@ -36,6 +36,7 @@ fn unpatched(wasm: &[u8]) -> Calculator {
     Calculator {
         module: Module::new(&Engine::default(), wasm).expect("the module is valid"),
         initializers: Arc::default(),
+        is_patched: false,
         limits: Limits::default(),
         signals: Vec::new(),
         log: None,
