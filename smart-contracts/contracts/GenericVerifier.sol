@@ -32,7 +32,7 @@ contract GenericVerifier is IVerifier {
 
     /// An account whose code is STOP, followed by the key. Code is much cheaper to read than storage.
     address private immutable keyAccount;
-    /// The selector of `verify(uint256[8] proof, inputs...)`, which depends on the number of inputs.
+    /// The selector of `verifyUnpacked(uint256[8] proof, inputs...)`, which depends on the number of inputs.
     bytes4 private immutable flatSelector;
 
     constructor(bytes memory key, bytes32 setup_, bytes4 flatSelector_) {
@@ -50,7 +50,7 @@ contract GenericVerifier is IVerifier {
         flatSelector = flatSelector_;
     }
 
-    /// Answers `verify(uint256[8] proof, inputs...)`.
+    /// Answers `verifyUnpacked(uint256[8] proof, inputs...)`.
     fallback() external {
         uint256 count = publicInputCount;
         if (msg.sig != flatSelector || msg.data.length < 0x104 + 0x20 * count) revert();

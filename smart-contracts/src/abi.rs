@@ -1,8 +1,8 @@
 //! Calls, errors and events of the contracts, as Rust types that `sol!` makes from solc's output in
 //! `artifacts/`.
 //!
-//! [`Verifier`] has the errors and functions of every verifier. For a call of `verify` with
-//! separate arguments, see [`proof::solidity::calldata`].
+//! [`Verifier`] has the errors and functions of every verifier. For a call of `verifyUnpacked`,
+//! see [`proof::solidity::calldata`].
 
 #![allow(missing_docs)] // the Solidity sources document the declared items
 

@@ -16,6 +16,8 @@ const WORD_BYTES: usize = 32;
 /// A contract compiled by solc.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Artifact {
+    /// The name of the contract in Solidity.
+    pub(crate) name: &'static str,
     json: &'static str,
 }
 
@@ -76,7 +78,7 @@ macro_rules! artifacts {
     ($($name:ident = $file:literal: $description:literal;)*) => {
         $(
             #[doc = $description]
-            pub const $name: Artifact = Artifact { json: include_str!(concat!("../artifacts/", $file, ".json")) };
+            pub const $name: Artifact = Artifact { name: $file, json: include_str!(concat!("../artifacts/", $file, ".json")) };
         )*
         /// All compiled contracts, each with its name in `artifacts/`.
         pub const ALL: &[(&str, Artifact)] = &[$(($file, $name)),*];

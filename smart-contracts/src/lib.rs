@@ -6,6 +6,7 @@
 //! | [`contracts`] | the compiled contracts |
 //! | [`abi`] | their calls, errors and events |
 //! | [`verifier`] | verifier contracts for new keys, created without a compiler |
+//! | [`sources`] | the source code of deployed contracts, for block explorers |
 //! | [`events`] | the checksum of a contract's events |
 //! | [`evm`] | the local EVM |
 //! | [`words`] | conversion of field elements and proofs to arguments of the contracts |
@@ -16,5 +17,6 @@ pub mod abi;
 pub mod contracts;
 pub mod events;
 pub mod evm;
+pub mod sources;
 pub mod verifier;
 pub mod words;

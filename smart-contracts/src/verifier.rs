@@ -3,18 +3,18 @@
 //! The source template of [`proof::solidity::export`] was compiled once for 1 to 6 public inputs,
 //! with unique placeholders instead of the words of a key. [`creation_code`] replaces the
 //! placeholders in the bytecode with the words of the new key. The result equals solc's output for
-//! the exported source, unless a coordinate begins with a zero byte: solc then pushes fewer bytes,
-//! to the same effect. A test compiles exported sources and compares.
+//! the exported source, so a block explorer accepts that source. A test compiles it and compares.
 //!
 //! A key with another number of inputs gets the contract `GenericVerifier`, which has the same
 //! interface and costs slightly more gas.
 
-use alloy_primitives::{B256, Bytes, Selector, keccak256};
+use alloy_primitives::{B256, Bytes, Selector, hex, keccak256};
 use alloy_sol_types::SolValue;
 use proof::key::{Origin, VerifyingKey};
-use proof::solidity::{Abi, ExportError, Word, placeholders, signature, words};
+use proof::solidity::{Abi, ExportError, Word, export_for_signals, placeholders, signature, words};
 
-use crate::contracts;
+use crate::contracts::{self, Artifact};
+use crate::sources::Creation;
 
 /// Maximum number of public inputs. A larger key exceeds the 24,576 bytes of a contract (EIP-170).
 pub const MAX_INPUTS: usize = 375;
@@ -22,8 +22,20 @@ pub const MAX_INPUTS: usize = 375;
 /// Maximum number of public inputs for which a compiled template exists.
 pub const MAX_TEMPLATE_INPUTS: usize = 6;
 
-/// Number of times that the code contains each word of a key: in `verify` and in `keyHash`.
-const USES_OF_KEY: usize = 2;
+/// The templates, for one public input and more.
+const TEMPLATES: [Artifact; MAX_TEMPLATE_INPUTS] = [
+    contracts::VERIFIER_1,
+    contracts::VERIFIER_2,
+    contracts::VERIFIER_3,
+    contracts::VERIFIER_4,
+    contracts::VERIFIER_5,
+    contracts::VERIFIER_6,
+];
+/// The creation code of the same templates in release 0.4, one on each line.
+const TEMPLATES_OF_0_4: &str = include_str!("../released/verifiers-0.4.txt");
+
+/// Name of a verifier in the source of [`creation`].
+const CONTRACT: &str = "Verifier";
 
 /// The reason why no verifier contract can be created for a key.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -43,61 +55,78 @@ pub enum VerifierError {
 /// # Errors
 ///
 /// [`VerifierError`].
+pub fn creation_code(key: &VerifyingKey, origin: Origin) -> Result<Vec<u8>, VerifierError> {
+    Ok(creation(key, origin, &[])?.code)
+}
+
+/// Like [`creation_code`], with the source. It names the public inputs after `signals`.
+///
+/// # Errors
+///
+/// [`VerifierError`].
+pub fn creation(
+    key: &VerifyingKey,
+    origin: Origin,
+    signals: &[&str],
+) -> Result<Creation, VerifierError> {
+    let words = words(key, origin)?;
+    let inputs = key.num_public();
+    let Some(template) = inputs.checked_sub(1).and_then(|index| TEMPLATES.get(index)) else {
+        return generic(&words, inputs, &signature(Abi::Reverting, inputs));
+    };
+
+    let code = insert_key(template.creation_code(), &words, inputs);
+    let source = export_for_signals(Abi::Reverting, key, origin, CONTRACT, signals)?;
+    Ok(Creation::generated(code, CONTRACT, source))
+}
+
+/// Returns the code with which release 0.4 created the verifier of a key, so that users can still
+/// check such a deployment. Its `verifyUnpacked` has the name `verify`.
+///
+/// # Errors
+///
+/// [`VerifierError`].
 ///
 /// # Panics
 ///
-/// If a placeholder occurs in the compiled template more or less often than expected. Then the
-/// build is broken, which a test detects.
-pub fn creation_code(key: &VerifyingKey, origin: Origin) -> Result<Vec<u8>, VerifierError> {
-    // The key has one point for the constant 1, and one for each public input.
-    let inputs = key.ic.len().saturating_sub(1);
+/// Never: the templates are hexadecimal.
+pub fn creation_code_of_0_4(key: &VerifyingKey, origin: Origin) -> Result<Vec<u8>, VerifierError> {
     let words = words(key, origin)?;
-    let artifact = match inputs {
-        1 => contracts::VERIFIER_1,
-        2 => contracts::VERIFIER_2,
-        3 => contracts::VERIFIER_3,
-        4 => contracts::VERIFIER_4,
-        5 => contracts::VERIFIER_5,
-        6 => contracts::VERIFIER_6,
-        0 | 7..=MAX_INPUTS => return Ok(generic_creation_code(&words, inputs)),
-        other => return Err(VerifierError::Inputs(other)),
+    let inputs = key.num_public();
+    let mut templates = TEMPLATES_OF_0_4.lines();
+    let Some(template) = inputs.checked_sub(1).and_then(|index| templates.nth(index)) else {
+        let signature = signature(Abi::Reverting, inputs).replace("Unpacked", "");
+        return Ok(generic(&words, inputs, &signature)?.code);
     };
 
-    let mut code = artifact.creation_code();
-    let last = words.len() - 1;
-    for (index, (placeholder, word)) in placeholders(inputs).iter().zip(&words).enumerate() {
-        // The last word is the setup's name, which is not part of the key.
-        let uses = if index == last { 1 } else { USES_OF_KEY };
-        assert_eq!(
-            replace(&mut code, placeholder, word),
-            uses,
-            "wrong number of placeholders for word {index} of the key"
-        );
+    let template = hex::decode(template).expect("solc writes hexadecimal digits");
+    Ok(insert_key(template, &words, inputs))
+}
+
+/// Returns a `GenericVerifier` whose function with separate inputs has this `signature`.
+fn generic(words: &[Word], inputs: usize, signature: &str) -> Result<Creation, VerifierError> {
+    if inputs > MAX_INPUTS {
+        return Err(VerifierError::Inputs(inputs));
     }
-    Ok(code)
-}
 
-/// Returns the creation code of `GenericVerifier`, followed by its arguments.
-fn generic_creation_code(words: &[Word], inputs: usize) -> Vec<u8> {
     let (setup, key) = words.split_last().expect("the setup's name is a word");
-    let selector = Selector::from_slice(&keccak256(signature(Abi::Reverting, inputs))[..4]);
+    let selector = Selector::from_slice(&keccak256(signature)[..4]);
     let arguments = (Bytes::from(key.concat()), B256::from(setup), selector);
-    let code = contracts::GENERIC_VERIFIER.creation_code();
-    [code, arguments.abi_encode_params()].concat()
+    let arguments = arguments.abi_encode_params();
+    Ok(Creation::new(contracts::GENERIC_VERIFIER, &arguments))
 }
 
-/// Replaces all occurrences of a word in code, and returns their number.
-fn replace(code: &mut [u8], old: &Word, new: &Word) -> usize {
-    let mut found = 0;
-    let mut at = 0;
-    while at + old.len() <= code.len() {
-        if code[at..at + old.len()] == *old {
-            code[at..at + old.len()].copy_from_slice(new);
-            found += 1;
-            at += old.len();
-        } else {
-            at += 1;
+/// Replaces each placeholder in a compiled template with its word.
+fn insert_key(mut code: Vec<u8>, words: &[Word], inputs: usize) -> Vec<u8> {
+    for (placeholder, word) in placeholders(inputs).iter().zip(words) {
+        let windows = code.windows(word.len()).enumerate();
+        let found = windows.filter(|(_, window)| window == placeholder);
+        let offsets: Vec<usize> = found.map(|(offset, _)| offset).collect();
+        assert!(!offsets.is_empty(), "the template lacks a placeholder");
+
+        for offset in offsets {
+            code[offset..][..word.len()].copy_from_slice(word);
         }
     }
-    found
+    code
 }

@@ -67,3 +67,18 @@ fn contract_sources_and_compiler_outputs_match_manifest_hashes() {
         .collect();
     assert_eq!(here, recorded("outputs").into_keys().collect());
 }
+
+/// ethers chooses an overload by the number of arguments, of which the last may be its options.
+#[test]
+fn no_contract_overloads_a_function() {
+    for (name, _) in contracts::ALL {
+        let artifact = fs::read(root().join(format!("artifacts/{name}.json"))).unwrap();
+        let artifact: Value = serde_json::from_slice(&artifact).unwrap();
+
+        let mut seen = BTreeSet::new();
+        for item in artifact["abi"].as_array().unwrap() {
+            let is_new = item["type"] != "function" || seen.insert(item["name"].to_string());
+            assert!(is_new, "{name} overloads {}", item["name"]);
+        }
+    }
+}

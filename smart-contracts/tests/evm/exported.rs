@@ -60,22 +60,22 @@ fn exported(keys: &[VerifyingKey], origin: Origin) -> Vec<String> {
         .collect()
 }
 
-/// Returns a key in which no coordinate begins with a zero byte, because solc writes shorter code
-/// for a coordinate that begins with zero.
-fn without_short_words(inputs: usize) -> VerifyingKey {
-    let keys = (1..).map(|seed| Prover::with_seed(inputs, seed).verifying_key());
-    let mut full = keys.filter(|key| {
+/// Returns a key in which a coordinate begins with a zero byte. As a number, solc would compile it
+/// to shorter code than its placeholder.
+fn with_short_word(inputs: usize) -> VerifyingKey {
+    let mut keys = (1..).map(|seed| Prover::with_seed(inputs, seed).verifying_key());
+    let has_short_word = |key: &VerifyingKey| {
         let words = solidity::words(key, Origin::Insecure).unwrap();
-        words.iter().all(|word| word[0] != 0)
-    });
-    full.next().unwrap()
+        words.iter().any(|word| word[0] == 0)
+    };
+    keys.find(has_short_word).unwrap()
 }
 
 #[test]
 #[ignore = "needs solc"]
 fn verifier_bytecode_with_inserted_key_equals_solc_output() {
     let compiler = compiler();
-    let keys: Vec<_> = (1..=MAX_TEMPLATE_INPUTS).map(without_short_words).collect();
+    let keys: Vec<_> = (1..=MAX_TEMPLATE_INPUTS).map(with_short_word).collect();
     let sources = exported(&keys, Origin::Insecure);
     for (code, key) in compile(&compiler, &sources).iter().zip(&keys) {
         assert!(*code == creation_code(key, Origin::Insecure).unwrap());
@@ -97,7 +97,7 @@ fn exported_verifiers_work_with_many_and_with_no_inputs() {
         let receipt = receipt.unwrap();
         let n = count as u64;
         assert!(
-            receipt.execution_gas <= 181_100 + 6_350 * n + 900 + 300 * n,
+            receipt.execution_gas <= 181_100 + 6_350 * n + 1_000 + 300 * n,
             "{n}: {}",
             receipt.execution_gas
         );

@@ -9,7 +9,7 @@ use proof::solidity::{self, ExportError};
 use proof::verify::Proof;
 use smart_contracts::abi::{IVerifier, Verifier};
 use smart_contracts::evm::{CallError, Evm, Receipt};
-use smart_contracts::verifier::{MAX_INPUTS, MAX_TEMPLATE_INPUTS, VerifierError, creation_code};
+use smart_contracts::verifier::{MAX_INPUTS, MAX_TEMPLATE_INPUTS, VerifierError, creation_code, creation_code_of_0_4};
 
 use crate::support::{
     ALICE, Prover, arbitrary, arbitrary_inputs, assert_reverts, new_chain, number, scalar_modulus,
@@ -61,7 +61,7 @@ fn valid_proof_is_accepted_within_documented_gas() {
         assert!(receipt.returned.is_empty());
 
         let n = count as u64;
-        let promised = 181_100 + 6_350 * n + 900 + 90 * n;
+        let promised = 181_100 + 6_350 * n + 1_000 + 125 * n;
         assert!(
             receipt.execution_gas <= promised,
             "{n}: {} of {promised}",
@@ -425,4 +425,21 @@ fn verifier_exists_from_no_input_up_to_the_size_limit() {
     large.ic.resize(MAX_INPUTS + 2, large.ic[0]);
     let refused = creation_code(&large, Origin::Insecure).unwrap_err();
     assert_eq!(refused, VerifierError::Inputs(MAX_INPUTS + 1));
+}
+
+#[test]
+fn verifier_of_release_0_4_can_still_be_recreated() {
+    for count in [1, MAX_TEMPLATE_INPUTS, GENERIC_INPUT_COUNT] {
+        let mut chain = new_chain();
+        let prover = Prover::of(count);
+        let code = creation_code_of_0_4(&prover.verifying_key(), Origin::Insecure).unwrap();
+        let verifier = chain.deploy(ALICE, &code, &[]).unwrap().created;
+
+        let inputs = arbitrary_inputs(count);
+        let call = IVerifier::verifyCall {
+            proof: prover.prove_bytes(&inputs),
+            publicInputs: inputs,
+        };
+        chain.view(ALICE, verifier, &call).unwrap();
+    }
 }

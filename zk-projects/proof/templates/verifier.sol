@@ -7,8 +7,8 @@ pragma solidity ^0.8.20;
 
 /// @title Verifier of Groth16 proofs over BN254 for one key
 {%- if reverts %}
-/// @notice `verify` returns if the proof is valid for the public inputs and reverts otherwise. `setup` returns how the key was
-///         created: a person who created the key alone can forge proofs.
+/// @notice `verify` and `verifyUnpacked` return if the proof is valid for the public inputs, and revert otherwise. `setup` returns
+///         how the key was created: a person who created the key alone can forge proofs.
 {%- else %}
 /// @notice `verifyProof` has the interface of snarkjs' verifiers. The caller must check its result. `setup` returns how the key was
 ///         created: a person who created the key alone can forge proofs.
@@ -39,24 +39,21 @@ contract {{ contract }} {
 {%- endif %}
     bytes32 private constant SETUP = 0x{{ setup }};
 
-    // The verification key. X1 and Y1 are imaginary parts, which EIP-197 expects first.
-{%- for (name, word) in constants %}
-    uint256 private constant {{ name }} = 0x{{ word }};
-{%- endfor %}
-{%- if in_array %}
-    // IC1 to IC{{ names.len() }}: x, then y.
-    bytes private constant IC =
-{%- for word in table %}
+    /// The verification key. Each point is x, then y. In G2 the imaginary part of a coordinate comes first, as EIP-197 expects.
+    bytes private constant KEY =
+{%- for (name, words) in points %}
+        // {{ name }}
+{%- for word in words %}
         hex"{{ word }}"
+{%- endfor %}
 {%- endfor %};
-{%- endif %}
 {%- if reverts %}
 
     /// @param proof A (x, y), B (x imaginary, x real, y imaginary, y real), C (x, y).
 {%- if in_array %}
     /// @param inputs {{ names.join(", ") }}.
 {%- endif %}
-    function verify(uint256[8] calldata proof{{ parameters() }}) external view {
+    function verifyUnpacked(uint256[8] calldata proof{{ parameters() }}) external view {
         verifyAndReturn(proof{% if in_array %}, inputs{% else %}{% for name in names %}, {{ name }}{% endfor %}{% endif %});
     }
 
@@ -74,18 +71,7 @@ contract {{ contract }} {
     {
         b; c; // The code reads them through `proof`.
 {%- endif %}
-{%- if in_array %}
-        // Copy the table to memory, after the first 0x300 bytes.
-        assembly { mstore(0x40, 0x300) }
-        bytes memory ic = IC;
-{%- endif %}
-        // This block never returns to Solidity code, so it can overwrite memory from address 0 on:
-        // 0x000 -A, 0x040 B; 0x0c0 alpha, 0x100 beta; 0x180 sum, 0x1c0 gamma; 0x240 C, 0x280 delta.
         assembly {
-{%- if !reverts %}
-            // The function is external, so b and c follow a in the calldata.
-            let proof := a
-{%- endif %}
 {%- if in_array %}
             for { let i := 0 } lt(i, {{ names.len() }}) { i := add(i, 1) } {
 {%- if reverts %}
@@ -103,46 +89,59 @@ contract {{ contract }} {
                 revert(0, 0x24)
             }
 {%- endif %}
+            // Leave room before the key.
+            mstore(0x40, 0x300)
+        }
+
+        // An underscore keeps a name apart from those of the inputs.
+        bytes memory key_ = KEY;
+
+        // This block never returns to Solidity code, so it can overwrite memory from address 0 on.
+        assembly {
+{%- if !reverts %}
+            // The function is external, so b and c follow a in the calldata.
+            let proof := a
+{%- endif %}
+            // The sum is at 0x00, and its next term at 0x40. In `key_`, IC0 follows the length, alpha, beta, gamma and delta.
             let ok := 1
-            mstore(0x180, IC0_X)
-            mstore(0x1a0, IC0_Y)
+            mstore(0x00, mload(add(key_, 0x1e0)))
+            mstore(0x20, mload(add(key_, 0x200)))
 {%- if in_array %}
             for { let i := 0 } lt(i, {{ names.len() }}) { i := add(i, 1) } {
-                let point := add(ic, shl(6, i))
-                mstore(0x1c0, mload(add(point, 0x20)))
-                mstore(0x1e0, mload(add(point, 0x40)))
-                mstore(0x200, calldataload(add(inputs, shl(5, i))))
-                ok := and(ok, staticcall(gas(), 7, 0x1c0, 0x60, 0x1c0, 0x40))
-                ok := and(ok, staticcall(gas(), 6, 0x180, 0x80, 0x180, 0x40))
+                let point := add(key_, shl(6, i))
+                mstore(0x40, mload(add(point, 0x220)))
+                mstore(0x60, mload(add(point, 0x240)))
+                mstore(0x80, calldataload(add(inputs, shl(5, i))))
+                ok := and(ok, staticcall(gas(), 7, 0x40, 0x60, 0x40, 0x40))
+                ok := and(ok, staticcall(gas(), 6, 0x00, 0x80, 0x00, 0x40))
             }
 {%- else %}
 {%- for name in names %}
-            mstore(0x1c0, IC{{ loop.index }}_X)
-            mstore(0x1e0, IC{{ loop.index }}_Y)
-            mstore(0x200, {{ name }})
-            ok := and(ok, staticcall(gas(), 7, 0x1c0, 0x60, 0x1c0, 0x40))
-            ok := and(ok, staticcall(gas(), 6, 0x180, 0x80, 0x180, 0x40))
+            mstore(0x40, mload(add(key_, {{ "{:#x}"|format(0x220 + 0x40 * loop.index0) }})))
+            mstore(0x60, mload(add(key_, {{ "{:#x}"|format(0x240 + 0x40 * loop.index0) }})))
+            mstore(0x80, {{ name }})
+            ok := and(ok, staticcall(gas(), 7, 0x40, 0x60, 0x40, 0x40))
+            ok := and(ok, staticcall(gas(), 6, 0x00, 0x80, 0x00, 0x40))
 {%- endfor %}
 {%- endif %}
-            calldatacopy(0, proof, 0xc0)
+
+            // The four pairs end where the key has alpha and beta:
+            // 0x000 -A, 0x040 B; 0x0c0 C, 0x100 delta; 0x180 sum, 0x1c0 gamma; 0x240 alpha, 0x280 beta.
+            let pairs_ := sub(key_, 0x220)
+            calldatacopy(pairs_, proof, 0x100)
             // Negate A. If y is larger than q, the result is not below q (modulo 2^256), and the precompile fails.
-            mstore(0x20, sub(Q, mload(0x20)))
-            mstore(0x0c0, ALPHA_X)
-            mstore(0x0e0, ALPHA_Y)
-            mstore(0x100, BETA_X1)
-            mstore(0x120, BETA_X0)
-            mstore(0x140, BETA_Y1)
-            mstore(0x160, BETA_Y0)
-            mstore(0x1c0, GAMMA_X1)
-            mstore(0x1e0, GAMMA_X0)
-            mstore(0x200, GAMMA_Y1)
-            mstore(0x220, GAMMA_Y0)
-            calldatacopy(0x240, add(proof, 0xc0), 0x40)
-            mstore(0x280, DELTA_X1)
-            mstore(0x2a0, DELTA_X0)
-            mstore(0x2c0, DELTA_Y1)
-            mstore(0x2e0, DELTA_Y0)
-            ok := and(ok, staticcall(gas(), 8, 0, 0x300, 0, 0x20))
+            mstore(add(pairs_, 0x20), sub(Q, mload(add(pairs_, 0x20))))
+            mstore(add(pairs_, 0x100), mload(add(key_, 0x160)))
+            mstore(add(pairs_, 0x120), mload(add(key_, 0x180)))
+            mstore(add(pairs_, 0x140), mload(add(key_, 0x1a0)))
+            mstore(add(pairs_, 0x160), mload(add(key_, 0x1c0)))
+            mstore(add(pairs_, 0x180), mload(0x00))
+            mstore(add(pairs_, 0x1a0), mload(0x20))
+            mstore(add(pairs_, 0x1c0), mload(add(key_, 0x0e0)))
+            mstore(add(pairs_, 0x1e0), mload(add(key_, 0x100)))
+            mstore(add(pairs_, 0x200), mload(add(key_, 0x120)))
+            mstore(add(pairs_, 0x220), mload(add(key_, 0x140)))
+            ok := and(ok, staticcall(gas(), 8, pairs_, 0x300, 0, 0x20))
 {%- if reverts %}
             // On a chain without the precompile, the call succeeds but returns no data.
             if iszero(and(ok, eq(returndatasize(), 0x20))) {
@@ -163,7 +162,7 @@ contract {{ contract }} {
     }
 {%- if reverts %}
 
-    /// Verifies like the function above, with the signature of `IVerifier`, which is the same for all keys and proof systems.
+    /// Verifies like `verifyUnpacked`, with the signature of `IVerifier`, which is the same for all keys and proof systems.
     function verify(bytes calldata proof, uint256[] calldata publicInputs) external view {
         if (proof.length != 0x100 || publicInputs.length != {{ names.len() }}) revert WrongLength();
         uint256[8] calldata points;
@@ -183,26 +182,7 @@ contract {{ contract }} {
 
     /// Returns the Keccak-256 hash of the key: of alpha, beta, gamma, delta and all IC points.
     function keyHash() external pure returns (bytes32) {
-{%- if in_array %}
-        // Copy the table to memory, after the first 0x300 bytes.
-        assembly { mstore(0x40, 0x300) }
-        bytes memory ic = IC;
-{%- endif %}
-        assembly {
-{%- if in_array %}
-            let key := sub(add(ic, 0x20), {{ "{:#x}"|format(32 * constants.len()) }})
-{%- for (name, _) in constants %}
-            mstore(add(key, {{ "{:#x}"|format(32 * loop.index0) }}), {{ name }})
-{%- endfor %}
-            mstore(0, keccak256(key, {{ "{:#x}"|format(32 * (constants.len() + table.len())) }}))
-{%- else %}
-{%- for (name, _) in constants %}
-            mstore({{ "{:#x}"|format(32 * loop.index0) }}, {{ name }})
-{%- endfor %}
-            mstore(0, keccak256(0, {{ "{:#x}"|format(32 * constants.len()) }}))
-{%- endif %}
-            return(0, 0x20)
-        }
+        return keccak256(KEY);
     }
 
     /// Returns how the key was created, as ASCII text.

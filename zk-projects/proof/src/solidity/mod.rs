@@ -2,7 +2,7 @@
 //!
 //! # What it is
 //!
-//! [`export`] writes a contract with the key's numbers as constants and a function `verify(proof,
+//! [`export`] writes a contract with the key as a constant and a function `verifyUnpacked(proof,
 //! ...)` that takes the public inputs by name. [`Abi`] lists the other interfaces. The contract's
 //! design is our own, from the specifications of the precompiles: [EIP-196] (addition and
 //! multiplication in G1), [EIP-197] (pairing), [EIP-1108] (their gas). [`calldata`] writes a call
@@ -92,9 +92,9 @@ pub fn origin_word(origin: Origin) -> Word {
 /// The interface of a verifier contract.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Abi {
-    /// `verify(proof, inputs...)`, which reverts unless the proof is valid. The contract also
-    /// implements `IVerifier` of `smart-contracts`: `verify(bytes proof, uint256[]
-    /// publicInputs)`.
+    /// `verifyUnpacked(proof, inputs...)`, which reverts unless the proof is valid. The contract
+    /// also implements `IVerifier` of `smart-contracts`: `verify(bytes proof, uint256[]
+    /// publicInputs)`. The names differ, because ethers cannot choose between such overloads.
     Reverting,
     /// `verifyProof(a, b, c, inputs) returns (bool)`, as in the contracts of snarkjs. The caller
     /// must check the result.
@@ -190,6 +190,38 @@ pub fn export_as(
     source::render(abi, &words(key, origin)?, contract, inputs)
 }
 
+/// Like [`export_as`], for the names of a circuit's signals: `return.path[2]` becomes
+/// `returnedPath2`. Numbers the inputs if their names are missing, or not allowed in Solidity.
+///
+/// # Errors
+///
+/// [`ExportError`] for the key, or for the name of the contract.
+pub fn export_for_signals(
+    abi: Abi,
+    key: &VerifyingKey,
+    origin: Origin,
+    contract: &str,
+    signals: &[&str],
+) -> Result<String, ExportError> {
+    let export = |names: Vec<String>| {
+        let names: Vec<&str> = names.iter().map(String::as_str).collect();
+        export_as(abi, key, origin, contract, &names)
+    };
+
+    let named = export(signals.iter().copied().map(flatten_signal).collect());
+    named.or_else(|_| export(numbered_inputs(key.num_public())))
+}
+
+fn flatten_signal(name: &str) -> String {
+    let parts = name.split(['.', '[', ']']).filter(|part| !part.is_empty());
+    let parts = parts.map(|part| if part == "return" { "returned" } else { part });
+    Vec::from_iter(parts).join("_")
+}
+
+fn numbered_inputs(count: usize) -> Vec<String> {
+    (0..count).map(|index| format!("input{index}")).collect()
+}
+
 /// Returns the source that is compiled once for `inputs` public inputs. It contains
 /// [`placeholders`] instead of a key's words.
 ///
@@ -198,7 +230,7 @@ pub fn export_as(
 /// Never: the names are valid.
 #[must_use]
 pub fn template(inputs: usize) -> String {
-    let names: Vec<String> = (0..inputs).map(|index| format!("input{index}")).collect();
+    let names = numbered_inputs(inputs);
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     source::render(
         Abi::Reverting,
@@ -247,7 +279,7 @@ pub fn read_proof_words(bytes: &[u8]) -> Option<Proof> {
     })
 }
 
-/// Returns the data of a call of `verify`: the function selector, 8 words for the proof, and one
+/// Returns the data of a call of `verifyUnpacked`: the function selector, 8 words for the proof, and one
 /// word for each public input.
 #[must_use]
 pub fn calldata(proof: &Proof, inputs: &[Fr]) -> Vec<u8> {
@@ -274,9 +306,9 @@ pub fn signature(abi: Abi, inputs: usize) -> String {
         (Abi::Snarkjs, 0) => format!("{snarkjs})"),
         (Abi::Snarkjs, count) => format!("{snarkjs},uint256[{count}])"),
         (Abi::Reverting, count) if count > MAX_NAMED => {
-            format!("verify(uint256[8],uint256[{count}])")
+            format!("verifyUnpacked(uint256[8],uint256[{count}])")
         }
-        (Abi::Reverting, count) => format!("verify(uint256[8]{})", ",uint256".repeat(count)),
+        (Abi::Reverting, count) => format!("verifyUnpacked(uint256[8]{})", ",uint256".repeat(count)),
     }
 }
 

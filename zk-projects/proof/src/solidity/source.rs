@@ -2,13 +2,10 @@
 
 use askama::Template;
 
-use super::{Abi, ExportError, FIXED_WORDS, MAX_NAMED, Word};
+use super::{Abi, ExportError, MAX_NAMED, Word};
 
-/// Names of the contract's constants for alpha, beta, gamma and delta.
-const FIXED: [&str; FIXED_WORDS - 2] = [
-    "ALPHA_X", "ALPHA_Y", "BETA_X1", "BETA_X0", "BETA_Y1", "BETA_Y0", "GAMMA_X1", "GAMMA_X0",
-    "GAMMA_Y1", "GAMMA_Y0", "DELTA_X1", "DELTA_X0", "DELTA_Y1", "DELTA_Y0",
-];
+/// The first points of a key, with their numbers of words.
+const FIXED_POINTS: [(&str, usize); 4] = [("alpha", 2), ("beta", 4), ("gamma", 4), ("delta", 4)];
 
 /// Names that a public input must not have: keywords of Solidity and Yul, and names in the
 /// template.
@@ -21,7 +18,7 @@ indexed inline interface internal invalid is iszero keccak256 keyHash layout lea
 msize mstore mstore8 mul mulmod mutable new not null number of ok or origin override partial payable pop pragma prevrandao private \
 promise proof public publicInputCount pure receive reference relocatable require return returndatacopy returndatasize returns revert sar sdiv sealed \
 selfbalance selfdestruct setup sgt shl shr signextend sizeof sload slt smod sstore static staticcall stop storage string struct sub super \
-supports switch this throw timestamp tload transient true try tstore tx type typedef typeof unchecked using var verify verifyAndReturn view virtual while xor \
+supports switch this throw timestamp tload transient true try tstore tx type typedef typeof unchecked using var verify verifyAndReturn verifyUnpacked view virtual while xor \
 int uint ether wei gwei seconds minutes hours days weeks years abi msg log0 log1 log2 log3 log4 blobbasefee clz difficulty pc unicode";
 
 /// Returns the Solidity source of a verifier contract. `words` are the constants in the contract:
@@ -42,19 +39,19 @@ pub(super) fn render(
 
     let (setup, key) = words.split_last().expect("the setup's name is a word");
     let in_array = names.len() > MAX_NAMED || (abi == Abi::Snarkjs && !names.is_empty());
-    let named_points = if in_array { 0 } else { names.len() };
-    let constants = FIXED.iter().map(|name| (*name).to_owned());
-    let points = (0..=named_points).flat_map(|i| [format!("IC{i}_X"), format!("IC{i}_Y")]);
+
+    let fixed = FIXED_POINTS.map(|(name, length)| (name.to_owned(), length));
+    let of_inputs = (0..=names.len()).map(|index| (format!("IC{index}"), 2));
     let mut key = key.iter().map(hex);
+    let points = fixed.into_iter().chain(of_inputs);
+    let points = points.map(|(name, length)| (name, key.by_ref().take(length).collect()));
 
     let source = Source {
         contract: contract_name(contract)?,
         reverts: abi == Abi::Reverting,
+        points: points.collect(),
         names,
         in_array,
-        // Each name takes one word from `key`. The words that remain form the table.
-        constants: constants.chain(points).zip(&mut key).collect(),
-        table: key.collect(),
         setup: hex(setup),
     };
     Ok(format!("{source}\n"))
@@ -70,12 +67,11 @@ struct Source {
     /// The names of the public inputs.
     names: Vec<String>,
     /// Whether the inputs are one array, over which the code loops. Otherwise each input has its
-    /// own argument and constants.
+    /// own argument.
     in_array: bool,
-    /// The first words of the key, with their names.
-    constants: Vec<(String, String)>,
-    /// The remaining words: the points of the inputs in the array.
-    table: Vec<String>,
+    /// The name and the words of each point of the key. They form one string of bytes, because
+    /// solc would compile a number that begins with a zero byte to shorter code.
+    points: Vec<(String, Vec<String>)>,
     /// The word that says how the key was created.
     setup: String,
 }

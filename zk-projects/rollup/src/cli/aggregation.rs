@@ -22,6 +22,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use smart_contracts::abi::Aggregator::settleCall;
 use smart_contracts::evm::{Block, Evm};
+use smart_contracts::sources::Creation;
 use smart_contracts::words::word;
 
 use super::NAME;
@@ -184,7 +185,8 @@ impl Blueprint for Verifier {
             Error::new("a development key is refused on this chain: pass --ptau, or --allow-insecure-keys for a test")
         })?;
         let setup = self.create_keys()?;
-        plan.creation_code(VERIFIER, setup.creation_code).map(drop)
+        let creation = Creation::without_source(setup.creation_code.into());
+        plan.create(VERIFIER, creation).map(drop)
     }
 }
 

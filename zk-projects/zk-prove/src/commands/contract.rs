@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use alloy_primitives::{Address, B256, Bytes, hex, keccak256};
+use alloy_primitives::{Address, B256, hex, keccak256};
 use application::{Blueprint, DeployArgs, Error, Plan, Report, Result, Snapshot, chain};
 use ark_bn254::Fr;
 use proof::key::{Origin, VerifyingKey};
@@ -11,7 +11,8 @@ use proof::verify::{Proof, Verifier};
 use serde::{Deserialize, Serialize};
 use smart_contracts::abi::{self, IVerifier};
 use smart_contracts::contracts::describe_revert;
-use smart_contracts::verifier::creation_code;
+use smart_contracts::sources::Creation;
+use smart_contracts::verifier::creation;
 use smart_contracts::words::{proof_argument, word};
 use zk_program::KeyDirectory;
 
@@ -25,9 +26,9 @@ const CONTRACT: &str = "verifier";
 struct VerifierContract {
     key_hash: B256,
     origin: Origin,
-    /// The creation code. It follows from the key, so it is not recorded.
+    /// Follows from the key, so it is not recorded.
     #[serde(skip)]
-    code: Bytes,
+    creation: Creation,
 }
 
 impl Blueprint for VerifierContract {
@@ -37,7 +38,7 @@ impl Blueprint for VerifierContract {
 
     fn plan(&self, plan: &mut Plan) -> Result<()> {
         plan.note_origin(self.origin)?;
-        plan.creation_code(CONTRACT, &self.code).map(drop)
+        plan.create(CONTRACT, self.creation.clone()).map(drop)
     }
 }
 
@@ -50,12 +51,13 @@ impl fmt::Display for VerifierContract {
 /// Deploys the verifier of a key directory, once on each chain.
 pub(super) fn deploy(arguments: &Deploy) -> Result<Report> {
     let (verifier, manifest) = KeyDirectory::new(&arguments.keys).load_verifier(None)?;
+    let signals = Vec::from_iter(manifest.public_inputs.iter().map(|input| input.name.as_str()));
     let contract = VerifierContract {
         key_hash: key_hash(verifier.key())?.into(),
         origin: manifest.origin,
-        code: creation_code(verifier.key(), manifest.origin)?.into(),
+        creation: creation(verifier.key(), manifest.origin, &signals)?,
     };
-    let name = format!("verifier-{}", hex::encode(&keccak256(&contract.code)[..4]));
+    let name = format!("verifier-{}", hex::encode(&keccak256(&contract.creation.code)[..4]));
     let options = DeployArgs {
         broadcast: arguments.broadcast,
         allow_insecure_keys: arguments.allow_insecure_keys,

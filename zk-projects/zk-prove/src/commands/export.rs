@@ -11,7 +11,7 @@ use proof::r1cs::R1cs;
 use proof::verify::Proof;
 use proof::{setup, solidity};
 use smart_contracts::words::word;
-use zk_program::{KeyDirectory, ManifestInput};
+use zk_program::KeyDirectory;
 
 use super::CommandStatus;
 use crate::args::keys::Solidity;
@@ -137,15 +137,8 @@ fn verifier_source(arguments: &Solidity) -> Result<String, CliError> {
         Abi::Snarkjs => "Groth16Verifier",
     };
     let contract = arguments.contract.as_deref().unwrap_or(default_name);
-    let export = |names: Vec<String>| {
-        let names: Vec<&str> = names.iter().map(String::as_str).collect();
-        solidity::export_as(arguments.abi.into(), &key, origin, contract, &names)
-    };
-
-    let named = export(inputs.iter().flatten().map(identifier).collect());
-    // Number the inputs if their names are unknown, or are not allowed in Solidity.
-    let numbered = (0..key.num_public()).map(|index| format!("input{index}"));
-    let source = named.or_else(|_| export(numbered.collect()))?;
+    let signals = Vec::from_iter(inputs.iter().flatten().map(|input| input.name.as_str()));
+    let source = solidity::export_for_signals(arguments.abi.into(), &key, origin, contract, &signals)?;
 
     Ok(match origin {
         Origin::Insecure => format!(
@@ -153,16 +146,6 @@ fn verifier_source(arguments: &Solidity) -> Result<String, CliError> {
         ),
         Origin::Ceremony | Origin::Unknown => source,
     })
-}
-
-/// Turns a name such as `return.path[2]` into `returned_path_2`.
-fn identifier(input: &ManifestInput) -> String {
-    let parts = input
-        .name
-        .split(['.', '[', ']'])
-        .filter(|part| !part.is_empty());
-    let parts = parts.map(|part| if part == "return" { "returned" } else { part });
-    Vec::from_iter(parts).join("_")
 }
 
 /// Writes constraints into a new .r1cs file.

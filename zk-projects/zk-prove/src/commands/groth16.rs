@@ -10,7 +10,6 @@ use ark_std::rand::rngs::OsRng;
 use circom::Limits;
 use proof::files::json::{write_proof, write_public};
 use proof::files::wtns;
-use proof::key::Origin;
 use proof::prove::{ProveError, prove_from_file};
 use proof::verify::Verifier;
 use serde_json::json;
@@ -18,8 +17,7 @@ use zeroize::Zeroizing;
 
 use super::CommandStatus;
 use super::ceremony::initial_key;
-use super::statement::print_verdict;
-use crate::args::keys::ProofFiles;
+use super::statement::Verdict;
 use crate::args::snarkjs::{Groth16, ProofTargets, Wtns};
 use crate::error::CliError;
 use crate::formats::{self, Kind, Target, read_calculator};
@@ -46,8 +44,17 @@ pub(super) fn run(command: Groth16, output: Output) -> Result<CommandStatus, Cli
         } => {
             let (key, _) = formats::read_verifying_key(&vkey)?;
             let verifier = Verifier::new(key)?;
-            let files = ProofFiles { proof, public };
-            print_verdict(&verifier, &files, Origin::Unknown, output)
+            let public = formats::read_public(&public)?;
+            let result = verifier.verify(&public, &formats::read_proof(&proof)?);
+
+            let verdict = Verdict {
+                proof: &proof,
+                public: &public,
+                manifest: None,
+                contract: None,
+                refusal: result.err().map(|reason| reason.to_string()),
+            };
+            verdict.print(output)
         }
     }
 }

@@ -11,13 +11,13 @@ use proof::files::json::{write_proof, write_public};
 use proof::key::{Origin, ProvingKey};
 use proof::r1cs::R1cs;
 use proof::setup;
-use proof::verify::{Proof, Verifier};
+use proof::verify::Proof;
 use serde_json::json;
-use zk_program::KeyDirectory;
+use zk_program::{KeyDirectory, Manifest, ManifestInput};
 
 use super::ceremony::provenance;
 use super::{CommandStatus, contract};
-use crate::args::keys::{ProofFiles, Prove, Setup, Verify};
+use crate::args::keys::{Prove, Setup, Verify};
 use crate::error::CliError;
 use crate::formats::{self, read_proof, read_public};
 use crate::output::Output;
@@ -25,7 +25,7 @@ use crate::paths;
 use crate::progress::Bar;
 use crate::source::Source;
 
-/// Maximum number of public inputs that `prove` lists in its text.
+/// Maximum number of public inputs that `prove` and `verify` list in their text.
 const SHOWN_INPUTS: usize = 10;
 
 /// Returns a line with a warning if the key is insecure.
@@ -105,14 +105,8 @@ pub(super) fn prove(arguments: &Prove, output: Output) -> Result<CommandStatus, 
 
     let name = &proved.manifest.statement;
     let origin = proved.manifest.origin;
-    let mut text = format!("{name}: proved and verified: {proof}, {public}\n");
-    let mut inputs = Vec::new();
-    for (input, value) in proved.manifest.public_inputs.iter().zip(&proved.public) {
-        if proved.public.len() <= SHOWN_INPUTS {
-            text += &format!("  {} = {value}\n", input.name);
-        }
-        inputs.push(json!({ "name": input.name, "value": value.to_string() }));
-    }
+    let (lines, inputs) = list_inputs(&proved.manifest.public_inputs, &proved.public);
+    let mut text = format!("{name}: proved and verified: {proof}, {public}\n{lines}");
 
     let loading = milliseconds(proved.loading);
     let witness = milliseconds(proved.witness);
@@ -124,6 +118,25 @@ pub(super) fn prove(arguments: &Prove, output: Output) -> Result<CommandStatus, 
         "key": origin, "loading_ms": loading, "witness_ms": witness, "proving_ms": proving,
     });
     output.report(&(text + warning(origin)), &json)
+}
+
+/// Returns the public inputs as lines of text, and as JSON. An input without a name gets its index.
+fn list_inputs(names: &[ManifestInput], values: &[Fr]) -> (String, Vec<serde_json::Value>) {
+    let mut lines = String::new();
+    let mut inputs = Vec::new();
+    for (index, value) in values.iter().enumerate() {
+        let name = names.get(index).map(|input| input.name.clone());
+        let name = name.unwrap_or_else(|| format!("public[{index}]"));
+        if index < SHOWN_INPUTS {
+            lines += &format!("  {name} = {value}\n");
+        }
+        inputs.push(json!({ "name": name, "value": value.to_string() }));
+    }
+
+    if values.len() > SHOWN_INPUTS {
+        lines += &format!("  and {} more, which --json lists\n", values.len() - SHOWN_INPUTS);
+    }
+    (lines, inputs)
 }
 
 /// Writes `proof.json` and `public.json` into the directory `out`, and returns their paths.
@@ -151,50 +164,61 @@ pub(super) fn verify(arguments: &Verify, output: Output) -> Result<CommandStatus
         KeyDirectory::new(&arguments.keys).load_verifier(circuit.as_ref())?;
 
     let files = &arguments.files;
-    let Some(address) = arguments.contract else {
-        return print_verdict(&verifier, files, manifest.origin, output);
-    };
-
     let public = read_public(&files.public)?;
     let proof = read_proof(&files.proof)?;
-    let chain = arguments.node.snapshot(arguments.dir.as_deref())?;
-    let refusal = contract::refusal(&chain, address, &verifier, &public, &proof)?;
-    print_result(refusal, Some(address), files, manifest.origin, output)
-}
-
-/// Verifies a proof, and prints the result.
-pub(super) fn print_verdict(
-    verifier: &Verifier,
-    files: &ProofFiles,
-    origin: Origin,
-    output: Output,
-) -> Result<CommandStatus, CliError> {
-    let result = verifier.verify(&read_public(&files.public)?, &read_proof(&files.proof)?);
-    let refusal = result.err().map(|reason| reason.to_string());
-    print_result(refusal, None, files, origin, output)
-}
-
-fn print_result(
-    refusal: Option<String>,
-    contract: Option<Address>,
-    files: &ProofFiles,
-    origin: Origin,
-    output: Output,
-) -> Result<CommandStatus, CliError> {
-    let proof = files.proof.to_string_lossy();
-    let warning = warning(origin);
-    let mut json = json!({ "accepted": refusal.is_none(), "key": origin, "proof": proof });
-    let mut by = String::new();
-    if let Some(contract) = contract {
-        by = format!(" by the contract {contract}");
-        json["contract"] = json!(contract);
-    }
-
-    let Some(reason) = refusal else {
-        return output.report(&format!("{proof}: accepted{by}\n{warning}"), &json);
+    let refusal = match arguments.contract {
+        Some(address) => {
+            let chain = arguments.node.snapshot(arguments.dir.as_deref())?;
+            contract::refusal(&chain, address, &verifier, &public, &proof)?
+        }
+        None => verifier.verify(&public, &proof).err().map(|reason| reason.to_string()),
     };
 
-    json["reason"] = json!(reason);
-    output.report(&format!("{proof}: REFUSED{by}: {reason}\n{warning}"), &json)?;
-    Ok(CommandStatus::Rejected)
+    let verdict = Verdict {
+        proof: &files.proof,
+        public: &public,
+        manifest: Some(&manifest),
+        contract: arguments.contract,
+        refusal,
+    };
+    verdict.print(output)
+}
+
+/// The result of a verification.
+pub(super) struct Verdict<'a> {
+    /// The file of the proof.
+    pub(super) proof: &'a Path,
+    pub(super) public: &'a [Fr],
+    /// The names of the public inputs and the origin of the key, if they are known.
+    pub(super) manifest: Option<&'a Manifest>,
+    /// The contract that has verified the proof.
+    pub(super) contract: Option<Address>,
+    /// The reason why the proof is invalid.
+    pub(super) refusal: Option<String>,
+}
+
+impl Verdict<'_> {
+    /// Lists the public inputs only if the proof is valid for them.
+    pub(super) fn print(&self, output: Output) -> Result<CommandStatus, CliError> {
+        let proof = self.proof.to_string_lossy();
+        let origin = self.manifest.map_or(Origin::Unknown, |manifest| manifest.origin);
+        let warning = warning(origin);
+        let mut json = json!({ "accepted": self.refusal.is_none(), "key": origin, "proof": proof });
+        let mut by = String::new();
+        if let Some(contract) = self.contract {
+            by = format!(" by the contract {contract}");
+            json["contract"] = json!(contract);
+        }
+
+        if let Some(reason) = &self.refusal {
+            json["reason"] = json!(reason);
+            output.report(&format!("{proof}: REFUSED{by}: {reason}\n{warning}"), &json)?;
+            return Ok(CommandStatus::Rejected);
+        }
+
+        let names = self.manifest.map(|manifest| manifest.public_inputs.as_slice());
+        let (lines, inputs) = list_inputs(names.unwrap_or_default(), self.public);
+        json["public_inputs"] = json!(inputs);
+        output.report(&format!("{proof}: accepted{by}\n{lines}{warning}"), &json)
+    }
 }

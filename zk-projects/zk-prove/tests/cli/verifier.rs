@@ -56,10 +56,50 @@ fn circom_proof_is_accepted_only_by_its_verifier() {
     );
 }
 
+/// Defines `check_sources DIRECTORY TRANSACTION`. It compiles each contract of
+/// `publish.sh`, and looks for its code and its arguments in the deployment's transaction.
+const CHECK_SOURCES: &str = r#"
+    export FOUNDRY_SOLC=$SOURCES/smart-contracts/solc.mjs
+    check_sources() (
+        cd "$1"
+        if [ -e package.json ]; then ln -s "$SOURCES/smart-contracts/node_modules" .; fi
+        creation=$(cast tx $2 input)
+        grep '^forge verify-contract' publish.sh | while read -r _ _ address contract _ _ option arguments _; do
+            [ $option = --constructor-args ] || arguments=
+            code=$(forge inspect $contract bytecode)
+            [[ ${#code} -gt 1000 && $creation = *${code#0x}${arguments#0x}* ]]
+            test "$(cast code $address)" != 0x
+        done
+    )
+    deploy_and_check() {
+        zk-prove "$@" --account olga --broadcast --json > deployed.json
+        field() { sed -n "s/^  \"$1\": \"\(.*\)\".*/\1/p" deployed.json; }
+        check_sources "$(field sources)" "$(field transaction)"
+    }
+"#;
+
+#[test]
+#[ignore = "needs anvil"]
+fn forge_builds_the_deployed_code_from_the_given_sources() {
+    let script = r#"
+        for inputs in 1 2 7; do
+            echo "pragma circom 2.1.0;
+                template T(n) { signal input x; signal output y[n]; for (var i = 0; i < n; i++) y[i] <== x * (x + i); }
+                component main = T($inputs);" > c.circom
+            "$SOURCES/zk-projects/node_modules/.bin/circom2" c.circom --r1cs --sym
+            zk-prove setup c.r1cs --out keys$inputs
+            deploy_and_check deploy --keys keys$inputs
+        done
+        deploy_and_check token deploy"#;
+    run_script_on_node(&[], &[CHECK_SOURCES, script].concat());
+}
+
 #[test]
 fn verifier_works_on_the_built_in_chain() {
     let script = "
         verifier=$(deploy)
+        zk-prove verify | grep -x '  .* = 7'
+        zk-prove verify --json | grep '\"value\": \"7\"'
         zk-prove verify circuit.r1cs --contract $verifier --json | grep '\"accepted\": true'
         refused ProofRejected zk-prove verify --contract $verifier --public changed.json
         (zk-prove verify --rpc-url http://127.0.0.1:1 2>&1 || true) | grep -e --contract";

@@ -12,6 +12,7 @@ use ark_std::rand::rngs::OsRng;
 use chain::{Receipt, Transaction};
 use clap::Args;
 use serde_json::json;
+use smart_contracts::sources;
 use zk_program::KeyDirectory;
 
 use super::plan::{Plan, Source};
@@ -22,6 +23,8 @@ use crate::{Amount, Error, ErrorKind, Profile, Report, Result, files, keys};
 
 /// Number of plans after which `deploy` gives up if other transactions keep taking its nonce.
 const MAX_ATTEMPTS: u32 = 10;
+/// The folder of a profile that has the source code of each deployment on a node.
+const SOURCES: &str = "sources";
 
 /// The options of `deploy`.
 #[derive(Debug, Clone, Default, Args)]
@@ -259,7 +262,28 @@ impl Profile {
         }
 
         self.save(plan, Stage::Planned)?;
+        if !self.is_built_in() {
+            self.save_sources(plan)?;
+        }
         self.send(prepared)
+    }
+
+    /// Writes the Foundry project with which a block explorer can verify the contracts.
+    fn save_sources(&self, plan: &Plan) -> Result<()> {
+        let record = plan.record();
+        let folder = self.sources(&record)?;
+        files::remove(&folder)?;
+
+        for (relative, text) in sources::project(record.chain_id, &plan.contracts) {
+            let path = folder.join(relative);
+            files::create_private_directory(path.parent().unwrap_or(&folder))?;
+            files::write(&path, text.as_bytes())?;
+        }
+        Ok(())
+    }
+
+    fn sources(&self, record: &Record) -> Result<PathBuf> {
+        Ok(files::entry(self.reader.directory(), SOURCES)?.join(&record.name))
     }
 
     /// Saves a plan in the profile, unless it would replace a key or a file of another deployment.
@@ -317,6 +341,17 @@ impl Profile {
         };
 
         text += &(record.describe(&request.description) + warning);
+
+        let sources = self.sources(record)?;
+        if sources.is_dir() {
+            let sources = sources.to_string_lossy();
+            let compiler = sources::compiler();
+            text += &format!(
+                "\nThe source code is in {sources} ({compiler}). To publish it on a block explorer, run `sh {sources}/publish.sh`."
+            );
+            json["sources"] = json!(sources);
+        }
+
         if let Some(folder) = request.folder {
             folder::write(folder, record, &self.reader)?;
 

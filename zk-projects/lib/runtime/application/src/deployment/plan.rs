@@ -12,6 +12,8 @@ use proof::digest::Digest;
 use proof::key::{Origin, VerifyingKey};
 use proof::statement::Statement;
 use smart_contracts::contracts::{Artifact, CREATOR};
+use smart_contracts::sources::{Creation, Deployed};
+use smart_contracts::verifier;
 use zk_program::{CheckedKeyCache, Circuit, KeyDirectory, KeyDirectoryError};
 
 use super::folder::{self, ADVICE, FILES, MAX_FILE_BYTES};
@@ -43,8 +45,9 @@ pub struct Plan {
     pub(super) unchecked_verifier: Option<Address>,
     pub(super) checked_verifier: Option<Address>,
     record: Record,
-    /// The creation code of each contract, with its arguments.
-    codes: Vec<Bytes>,
+    /// The addresses in the record that `attach` checks.
+    published: BTreeMap<String, Address>,
+    pub(super) contracts: Vec<Deployed>,
     files: BTreeMap<String, Vec<u8>>,
 }
 
@@ -65,9 +68,20 @@ impl Plan {
     ///
     /// As [`Self::key`].
     pub fn verifier_with<S: Statement>(&mut self, frontend: &Frontend<S>) -> Result<Address> {
-        let (key, origin) = self.add_key(&(frontend.circuit)()?, &|| frontend.example())?;
-        let code = smart_contracts::verifier::creation_code(&key, origin)?;
-        self.creation_code(&verifier_name::<S>(), code)
+        let circuit = (frontend.circuit)()?;
+        let (key, origin) = self.add_key(&circuit, &|| frontend.example())?;
+        let name = verifier_name::<S>();
+
+        // Release 0.4 deployed other code for the same key. Its users must still reach their funds.
+        if let Some(published) = self.published.get(&name) {
+            let code = verifier::creation_code_of_0_4(&key, origin)?;
+            if *published == self.next_address(&code) {
+                return self.create(&name, Creation::without_source(code));
+            }
+        }
+
+        let signals = Vec::from_iter(circuit.public_inputs.iter().map(|input| input.name.as_str()));
+        self.create(&name, verifier::creation(&key, origin, &signals)?)
     }
 
     /// Adds the key of the statement `S` without a contract.
@@ -86,26 +100,23 @@ impl Plan {
     ///
     /// # Errors
     ///
-    /// As [`Self::creation_code`].
+    /// As [`Self::create`].
     pub fn contract(
         &mut self,
         name: &str,
         artifact: Artifact,
         arguments: &[u8],
     ) -> Result<Address> {
-        self.creation_code(name, [&artifact.creation_code(), arguments].concat())
+        self.create(name, Creation::new(artifact, arguments))
     }
 
-    /// Adds the contract that `code` creates, and returns its address.
+    /// Adds any contract, and returns its address.
     ///
     /// # Errors
     ///
     /// If the plan already has a contract `name`.
-    pub fn creation_code(&mut self, name: &str, code: impl AsRef<[u8]>) -> Result<Address> {
-        // As in `Creator.sol`: the index keeps two contracts with equal code apart.
-        let salt = self.record.salt ^ B256::from(U256::from(self.codes.len()));
-        let address = self.record.creator().create2_from_code(salt, &code);
-
+    pub fn create(&mut self, name: &str, creation: Creation) -> Result<Address> {
+        let address = self.next_address(&creation.code);
         let previous = self.record.contracts.insert(name.to_owned(), address);
         if previous.is_some() {
             return Err(Error::new(format_args!(
@@ -113,8 +124,19 @@ impl Plan {
             )));
         }
 
-        self.codes.push(Bytes::copy_from_slice(code.as_ref()));
+        self.contracts.push(Deployed {
+            name: name.to_owned(),
+            address,
+            creation,
+        });
         Ok(address)
+    }
+
+    /// Returns the address that the next contract gets if `code` creates it.
+    fn next_address(&self, code: &[u8]) -> Address {
+        // As in `Creator.sol`: the index keeps two contracts with equal code apart.
+        let salt = self.record.salt ^ B256::from(U256::from(self.contracts.len()));
+        self.record.creator().create2_from_code(salt, code)
     }
 
     /// Adds a file, and returns its content. The deployer has saved it with
@@ -197,13 +219,14 @@ impl Plan {
             has_insecure_key: false,
             unchecked_verifier: None,
             checked_verifier: None,
+            published: record.contracts.clone(),
             record: Record {
                 contracts: BTreeMap::new(),
                 keys: BTreeMap::new(),
                 files: BTreeMap::new(),
                 ..record
             },
-            codes: Vec::new(),
+            contracts: Vec::new(),
             files: BTreeMap::new(),
         })
     }
@@ -218,12 +241,9 @@ impl Plan {
     /// Returns the data of the transaction that creates all contracts.
     pub(super) fn transaction_data(&self) -> Vec<u8> {
         let record = self.record();
-        let arguments = (
-            record.creator(),
-            record.salt,
-            record.digest,
-            self.codes.clone(),
-        );
+        let codes = self.contracts.iter().map(|contract| &contract.creation.code);
+        let codes = Vec::from_iter(codes.map(|code| Bytes::copy_from_slice(code)));
+        let arguments = (record.creator(), record.salt, record.digest, codes);
         [CREATOR.creation_code(), arguments.abi_encode_params()].concat()
     }
 
