@@ -27,6 +27,7 @@ use crate::Withdraw;
 const EXAMPLES: &str = r"Examples:
   to=0x00000000000000000000000000000000000000b0
   zk-prove mixer deposit --note my.note
+  zk-prove mixer status --note my.note
   zk-prove mixer withdraw --note my.note --to $to
 
 On the Ethereum node in ETH_RPC_URL:
@@ -72,6 +73,14 @@ enum Command {
         #[command(flatten)]
         place: ProfileArgs,
     },
+    /// Show whether a note is deposited or withdrawn, and how many deposits hide it. Sends nothing
+    Status {
+        /// File with the note. Default: show only the mixer
+        #[arg(long, value_name = "FILE")]
+        note: Option<PathBuf>,
+        #[command(flatten)]
+        place: ProfileArgs,
+    },
     /// Print a withdrawal's circuit inputs, for `zk-prove prove mixer`. They contain the note's
     /// secrets. Later deposits are not in this withdrawal's anonymity set
     Input {
@@ -114,9 +123,6 @@ struct Payment {
     /// `withdraw --proof`
     #[arg(long, value_name = "ETHER", value_parser = Amount::parse_or_zero, conflicts_with = "max_fee")]
     fee: Option<Amount>,
-    /// Withdraw to an account that has made a deposit, although everyone can then link the two
-    #[arg(long)]
-    allow_link: bool,
 }
 
 /// The command `zk-prove mixer`.
@@ -150,6 +156,9 @@ impl Application for App {
             Command::Deposit { place, note } => {
                 place.run(|profile| Pool::open(profile)?.deposit(&note))
             }
+            Command::Status { place, note } => place
+                .anonymous()
+                .run(|profile| Pool::open(profile)?.status(note.as_deref())),
             Command::Input {
                 place,
                 note,

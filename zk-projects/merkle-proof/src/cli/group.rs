@@ -208,6 +208,7 @@ impl<'p> GroupContract<'p> {
             )));
         }
 
+        self.check_anonymity(route)?;
         let route = route.route(self.profile, self.contract)?;
         let timed = self
             .profile
@@ -230,6 +231,22 @@ impl<'p> GroupContract<'p> {
         })
     }
 
+    /// Tells a member if the group is too small to hide the sender of a message.
+    fn check_anonymity(&self, route: &RouteArgs) -> Result<()> {
+        match self.group.members()? {
+            ..=1 => route.check_link(
+                self.profile,
+                "you are the only member of the group, so everyone can see who sends this message",
+                "wait until the administrator has added more members",
+            )?,
+            2..SMALL_ANONYMITY_SET => {
+                notice("WARNING: the group is so small that an observer can guess the sender.");
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
     /// Calls [`Self::send`], and reports the result.
     pub(super) fn signal(
         &mut self,
@@ -243,12 +260,7 @@ impl<'p> GroupContract<'p> {
         } = self.send(member, scope, message, route)?;
         let members = self.group.members()?;
 
-        let mut text =
-            format!("One of {members} members says {message:?} about {scope:?} ({included}).");
-        if members < SMALL_ANONYMITY_SET {
-            text += "\nWARNING: the group is so small that an observer can guess the sender.";
-        }
-
+        let text = format!("One of {members} members says {message:?} about {scope:?} ({included}).");
         let json = json!({
             "scope": scope, "message": message, "members": members, "gas": included.gas,
         });

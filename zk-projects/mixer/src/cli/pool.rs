@@ -12,6 +12,7 @@ use application::{
 };
 use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
+use gadgets::merkle::SMALL_ANONYMITY_SET;
 use serde::{Deserialize, Serialize};
 use smart_contracts::abi::Mixer::{Deposited, Withdrawn, depositCall};
 use smart_contracts::contracts::MIXER;
@@ -19,7 +20,7 @@ use smart_contracts::words::{number, word};
 use storage::kvs::LogEngine;
 
 use super::Language;
-use crate::{Mixer, Note, Withdraw};
+use crate::{Mixer, MixerError, Note, Withdraw};
 
 /// Name of the deployment, of its main contract, and of the store.
 pub(super) const NAME: &str = "mixer";
@@ -106,6 +107,81 @@ impl<'p> Pool<'p> {
         all.find(|event| event.nullifierHash == word(nullifier_hash))
     }
 
+    /// Returns the number of deposits to which a proof for `root` could belong: those up to this
+    /// root, since the mixer was last empty.
+    pub(super) fn anonymity_set(&self, events: &[Event], root: Fr) -> u64 {
+        let address = self.contract.address;
+        let root = word(root);
+
+        let mut candidates = 0;
+        let mut unspent = 0;
+        let mut is_in_root = true;
+        for event in events {
+            if let Some(deposit) = event.decode::<Deposited>(address) {
+                unspent += 1;
+                if is_in_root {
+                    candidates += 1;
+                }
+                if deposit.root == root {
+                    is_in_root = false;
+                }
+            } else if event.decode::<Withdrawn>(address).is_some() {
+                unspent -= 1;
+                // Once all deposits so far are withdrawn, an observer can rule them out.
+                if unspent == 0 {
+                    candidates = 0;
+                }
+            }
+        }
+        candidates
+    }
+
+    /// Reports the anonymity set of the next withdrawal, and the state of the note in `file`.
+    pub(super) fn status(&self, file: Option<&Path>) -> Result<Report> {
+        let note = file.map(read_secret::<Note>).transpose()?;
+        let events = self.events()?;
+        let deposits = self.deposits(&events);
+        let count = deposits.last().map_or(0, |(_, root)| self.anonymity_set(&events, *root));
+
+        let mut text = format!("Deposits of {} ether: {}.\n", self.denomination, deposits.len());
+        let mut json = json!({
+            "denomination": self.denomination, "deposits": deposits.len(), "anonymity_set": count,
+        });
+        let hidden = match count {
+            0 => "The mixer is empty.".to_owned(),
+            1 => "No other deposit would hide a withdrawal: wait for more deposits.".to_owned(),
+            2..SMALL_ANONYMITY_SET => format!(
+                "A withdrawal would be hidden among only {count} deposits, so an observer could guess which it was."
+            ),
+            _ => format!("A withdrawal would be hidden among at most {count} deposits."),
+        };
+        let (Some(file), Some(note)) = (file, note) else {
+            return Ok(Report::from_parts(text + &hidden, &json));
+        };
+
+        let name = file.display();
+        if let Some(Withdrawn { recipient, .. }) = self.withdrawal(&events, note.nullifier_hash()) {
+            text += &format!("{name} was withdrawn, to {recipient}.");
+            json["state"] = json!("withdrawn");
+            json["recipient"] = json!(recipient);
+        } else if let Some(index) = self.index_of(&note, &events) {
+            text += &format!("{name} is deposited as leaf {index}, and not withdrawn.\n{hidden}");
+            json["state"] = json!("deposited");
+            json["index"] = json!(index);
+        } else if self.has_issued(&note) {
+            text += &format!("{name} is not deposited. `zk-prove mixer deposit` with this note completes its deposit.");
+            json["state"] = json!("not deposited");
+        } else {
+            return Err(Error::file(file)(MixerError::ForeignNote));
+        }
+        Ok(Report::from_parts(text, &json))
+    }
+
+    /// Returns whether a note was created for this contract and chain.
+    fn has_issued(&self, note: &Note) -> bool {
+        self.contract.address == note.contract && note.chain_id == self.chain_id
+    }
+
     /// Opens the stored tree, and updates it from the contract's events.
     pub(super) fn tree(&self, events: &[Event]) -> Result<Mixer<LogEngine>> {
         let mut tree = Mixer::new(self.profile.store(NAME)?);
@@ -150,9 +226,7 @@ impl<'p> Pool<'p> {
             ))
         };
         let note = read_secret::<Note>(file).ok();
-        let note = note.filter(|note| {
-            self.contract.address == note.contract && note.chain_id == self.chain_id
-        });
+        let note = note.filter(|note| self.has_issued(note));
         let note = note.ok_or_else(|| name_taken("is not a private note of this mixer"))?;
 
         let mut events = self.events()?;

@@ -8,7 +8,7 @@ use ark_bn254::Fr;
 use gadgets::merkle::SMALL_ANONYMITY_SET;
 use proof::files::json;
 use proof::verify::Proof;
-use relayer::{Included, Route};
+use relayer::{Included, Route, RouteArgs};
 use smart_contracts::abi::Mixer as contract;
 use smart_contracts::words::{proof_argument, word};
 
@@ -22,9 +22,8 @@ pub(super) struct Withdrawal<'p> {
     /// The contract's events before the withdrawal.
     events: Vec<Event>,
     route: Route,
+    route_args: RouteArgs,
     call: ExtData,
-    /// True if the recipient, or the account that pays the gas, has made a deposit.
-    is_linked: bool,
 }
 
 impl Payment {
@@ -61,8 +60,7 @@ impl<'p> Withdrawal<'p> {
         };
 
         let events = pool.events()?;
-        let is_linked = has_deposited(&events, payment.to);
-        if is_linked && !payment.allow_link {
+        if has_deposited(&events, payment.to) && !payment.route.allow_link {
             return Err(Error::new(
                 "the recipient has made a deposit, so everyone would link the withdrawal to it. Nothing was sent: choose a new address for --to, or pass --allow-link",
             ));
@@ -72,8 +70,8 @@ impl<'p> Withdrawal<'p> {
             pool,
             events,
             route,
+            route_args: payment.route.clone(),
             call,
-            is_linked,
         })
     }
 
@@ -144,35 +142,6 @@ impl<'p> Withdrawal<'p> {
         Ok((proof, public))
     }
 
-    /// Returns the number of deposits to which a proof for `root` could belong: those up to this
-    /// root, since the mixer was last empty.
-    fn anonymity_set(&self, root: Fr) -> u64 {
-        let address = self.pool.contract.address;
-        let root = word(root);
-
-        let mut candidates = 0;
-        let mut unspent = 0;
-        let mut is_in_root = true;
-        for event in &self.events {
-            if let Some(deposit) = event.decode::<contract::Deposited>(address) {
-                unspent += 1;
-                if is_in_root {
-                    candidates += 1;
-                }
-                if deposit.root == root {
-                    is_in_root = false;
-                }
-            } else if event.decode::<contract::Withdrawn>(address).is_some() {
-                unspent -= 1;
-                // Once all deposits so far are withdrawn, an observer can rule them out.
-                if unspent == 0 {
-                    candidates = 0;
-                }
-            }
-        }
-        candidates
-    }
-
     /// Sends the withdrawal, and waits for its block.
     pub(super) fn send(&mut self, proof: &Proof, public: &Public) -> Result<Included> {
         let call = contract::withdrawCall {
@@ -192,6 +161,38 @@ impl<'p> Withdrawal<'p> {
             .submit(self.pool.profile, &description, self.pool.contract, &call)
     }
 
+    /// Tells the user how well a withdrawal for `root` would be hidden. Returns the size of its
+    /// anonymity set.
+    fn check_anonymity(&self, root: Fr) -> Result<u64> {
+        let profile = &*self.pool.profile;
+        let count = self.pool.anonymity_set(&self.events, root);
+        match count {
+            ..=1 => self.route_args.check_link(
+                profile,
+                "no other deposit hides this one, so everyone can see which deposit is withdrawn",
+                "wait until `zk-prove mixer status` shows more deposits",
+            )?,
+            2..SMALL_ANONYMITY_SET => notice(format_args!(
+                "WARNING: among only {count} deposits, an observer can guess which was yours."
+            )),
+            _ => {}
+        }
+
+        // The user has accepted these links with --allow-link and --pay-gas-myself.
+        let mut is_linked = has_deposited(&self.events, self.call.recipient.into());
+        if self.route.relayer.is_zero() && !profile.is_built_in() {
+            notice("WARNING: your account pays the gas, so everyone can link it to this withdrawal.");
+            is_linked |= has_deposited(&self.events, profile.sender()?);
+        }
+        if is_linked {
+            notice(
+                "WARNING: an account of this withdrawal has made a deposit, so everyone can link the two.",
+            );
+            return Ok(1);
+        }
+        Ok(count)
+    }
+
     /// Sends the withdrawal, and reports how well it is hidden. `timed` is `None` for a proof from
     /// a file.
     pub(super) fn finish(
@@ -200,18 +201,7 @@ impl<'p> Withdrawal<'p> {
         public: &Public,
         timed: Option<&TimedProof>,
     ) -> Result<Report> {
-        let profile = &*self.pool.profile;
-        let pays_gas = self.route.relayer.is_zero() && !profile.is_built_in();
-        if pays_gas && has_deposited(&self.events, profile.sender()?) {
-            notice("WARNING: the account that pays the gas has made a deposit.");
-            self.is_linked = true;
-        }
-
-        let count = if self.is_linked {
-            1
-        } else {
-            self.anonymity_set(public.root)
-        };
+        let count = self.check_anonymity(public.root)?;
         let included = self.send(proof, public)?;
 
         let pool = &self.pool;
@@ -232,24 +222,17 @@ impl<'p> Withdrawal<'p> {
         let mut text = format!("Paid {paid} ether to {recipient} ({included}).\n");
         if let Some(relayer) = relayer {
             text += &format!("The relayer {relayer} kept {fee} ether.\n");
-        } else if included.gas.is_some() && !pool.profile.is_built_in() {
-            text +=
-                "WARNING: your account paid the gas, so everyone can link it to this withdrawal.\n";
         }
-
-        text += &match count {
-            _ if self.is_linked => "WARNING: an account of this withdrawal has made a deposit, so everyone can link the two.".to_owned(),
-            ..=1 => "WARNING: the mixer held no other deposit, so everyone can see which deposit was withdrawn.".to_owned(),
-            2..SMALL_ANONYMITY_SET => format!("WARNING: among only {count} deposits, an observer can guess which was yours."),
-            _ => format!("The withdrawal is hidden among at most {count} deposits."),
-        };
+        if count >= SMALL_ANONYMITY_SET {
+            text += &format!("The withdrawal is hidden among at most {count} deposits.");
+        }
 
         let json = json!({
             "recipient": recipient, "paid": paid, "relayer": relayer, "fee": fee, "gas": included.gas,
             "block": included.event.block, "deposits": pool.deposits(&self.events).len(), "anonymity_set": count,
         });
         Ok(match timed {
-            Some(timed) => Report::proved(&text, json, timed),
+            Some(timed) => Report::proved(text.trim_end(), json, timed),
             None => Report::from_parts(text, &json),
         })
     }

@@ -111,9 +111,7 @@ impl Payment {
 
         let description = format!("the transfer {}", account.seed.name(&purpose));
         Self::once(account, &purpose, |payment, account| {
-            if let Recipient::Public(recipient) = to {
-                warn_of_links(&payment.transfers, *recipient, units);
-            }
+            check_links(account.profile, route, &payment.transfers, to, units)?;
 
             let route = route.route(account.profile, account.pool)?;
             let show = |fee| format!("{} tokens", account.token.decimals.show(fee));
@@ -360,24 +358,40 @@ fn check_total_fee(account: &Account<'_>, transfers: usize, fee: u128, limit: u1
     Ok(())
 }
 
-/// Warns if the public parts of a withdrawal point to a deposit. That is no reason to refuse it:
-/// the recipient may be another user.
-fn warn_of_links(transfers: &Transfers, recipient: Address, units: u128) {
-    if transfers.depositors.contains(&recipient) {
-        notice(
-            "WARNING: the recipient has made a deposit, so observers will link this withdrawal to it.",
-        );
+/// Tells the user if the public parts of a payment point to a deposit.
+fn check_links(
+    profile: &Profile,
+    route: &RouteArgs,
+    transfers: &Transfers,
+    to: &Recipient,
+    units: u128,
+) -> Result<()> {
+    let Transfers { events, depositors, .. } = transfers;
+    let Recipient::Public(recipient) = to else {
+        // The amount and the recipient stay hidden, and each pool needs a first transfer.
+        if events.len() == 1 {
+            notice("WARNING: the pool has only one deposit, so observers can see who pays.");
+        }
+        return Ok(());
+    };
+
+    if depositors.contains(recipient) {
+        let link = "the recipient has made a deposit, so observers will link this withdrawal to it";
+        route.check_link(profile, link, "choose a new address for --to")?;
     }
 
-    let equal_deposits = transfers
-        .events
-        .iter()
-        .filter(|event| event.amount_in == units);
-    if (1..SMALL_ANONYMITY_SET).contains(&(equal_deposits.count() as u64)) {
-        notice(
-            "WARNING: a deposit had exactly this amount, so observers will link this withdrawal to it.",
-        );
+    let same_amount = "a deposit had exactly this amount, so observers will link this withdrawal to it";
+    match events.iter().filter(|event| event.amount_in == units).count() as u64 {
+        1 => route.check_link(profile, same_amount, "choose another amount")?,
+        2..SMALL_ANONYMITY_SET => notice(format_args!("WARNING: {same_amount}.")),
+        _ => {}
     }
+
+    if depositors.len() == 1 {
+        let link = "the pool has only one deposit, so everyone can see where these tokens came from";
+        route.check_link(profile, link, "wait for more deposits")?;
+    }
+    Ok(())
 }
 
 /// Refuses the contracts of the built-in chain. On a node, a contract may be the recipient's

@@ -17,6 +17,7 @@ use serde::Serialize;
 
 use super::CommandStatus;
 use crate::error::CliError;
+use crate::formats::Kind;
 use crate::output::Output;
 use crate::statements::{self, BuiltIn};
 use crate::{paths, source};
@@ -274,6 +275,10 @@ fn describe_json(file: &Path, bytes: &[u8]) -> Result<Contents, CliError> {
     if let Ok(inputs) = json::read_public(bytes) {
         let inputs: Vec<String> = inputs.iter().map(ToString::to_string).collect();
         return Ok(Contents::new("public inputs", bytes).with("inputs", inputs));
+    }
+    if Kind::detect(bytes) == Some(Kind::Secret) {
+        let advice = "this is a secret of an application. For a mixer's note, run `zk-prove mixer status --note FILE`";
+        return Err(application::Error::file(file)(advice).into());
     }
     Err(CliError::UnknownFile(file.to_owned()))
 }

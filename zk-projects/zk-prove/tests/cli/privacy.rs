@@ -8,7 +8,7 @@ use serde_json::json;
 use test_support::{Anvil, Fault, Process, RpcProxy, free_ports, until};
 
 use crate::ACCOUNT;
-use crate::shell::Shell;
+use crate::shell::{Shell, run_script_on_node};
 
 const INSECURE: &str = "--allow-insecure-keys";
 
@@ -102,6 +102,73 @@ fn token_payment_does_not_show_the_node_its_deposit() {
         "send 2 --wallet $name.seed",
         9,
     );
+}
+
+/// Defines `stops TEXT COMMAND`, which expects that only `--allow-link` lets the command send.
+const STOPS: &str = r#"
+    deploy() { zk-prove "$@" --account olga --broadcast --allow-insecure-keys; }
+    stops() {
+        local sent=$(cast block-number) own='--pay-gas-myself --account ben'
+        refused "$1*--allow-link" "${@:2}" $own
+        test $(cast block-number) = $sent
+        "${@:2}" $own --allow-link 2>&1 | grep "WARNING: .*$1"
+        test $(cast block-number) -gt $sent
+    }
+"#;
+
+fn run_on_public_chain(script: &str) {
+    run_script_on_node(&["--chain-id", "84532"], &[STOPS, script].concat());
+}
+
+#[test]
+#[ignore = "needs anvil"]
+fn lone_deposit_is_withdrawn_only_with_consent() {
+    run_on_public_chain(&format!(
+        "deploy mixer deploy --denomination 0.1ether
+        cast rpc anvil_mine 100 # finalises the deployment
+        zk-prove mixer deposit --note first --account ann
+        zk-prove mixer status --note first | grep 'No other deposit'
+        stops 'no other deposit' zk-prove mixer withdraw --note first --to {ACCOUNT}
+        zk-prove mixer status --note first | grep -i 'withdrawn, to {ACCOUNT}'
+
+        # The first deposit hides nothing any more, and the third is not in the proof's root.
+        zk-prove mixer deposit --note second --account ann
+        zk-prove mixer input --note second --to {ACCOUNT} --pay-gas-myself --account ben |
+            zk-prove prove mixer --keys zk-profile/keys/mixer --input -
+        zk-prove mixer deposit --note third --account ann
+        zk-prove mixer status --note second --json | grep '\"anonymity_set\": 2'
+        stops 'no other deposit' zk-prove mixer withdraw --proof proof --to {ACCOUNT}"
+    ));
+}
+
+#[test]
+#[ignore = "needs anvil"]
+fn only_member_or_voter_sends_only_with_consent() {
+    run_on_public_chain(
+        "zk-prove merkle new-identity --secret secret > leaves
+        deploy merkle deploy
+        zk-prove merkle add --leaves leaves --account olga
+        stops 'only member' zk-prove merkle signal --secret secret --scope tea --message yes
+
+        deploy vote deploy --question Tea? --option yes --option no --voter-list leaves --trustees 1
+        zk-prove vote join --trustee trustee-1.key --account olga
+        ZK_PROVE_CHOICE=yes stops 'only voter' zk-prove vote cast --member secret",
+    );
+}
+
+#[test]
+#[ignore = "needs anvil"]
+fn linkable_tokens_are_withdrawn_only_with_consent() {
+    run_on_public_chain(&format!(
+        "deploy token deploy
+        send='zk-prove token send --wallet seed --to'
+        zk-prove token mint 5 --wallet seed --account ann
+        stops 'only one deposit' $send {ACCOUNT} 1
+        zk-prove token mint 7 --wallet seed --account ann
+        stops 'exactly this amount' $send {ACCOUNT} 7
+        stops 'recipient has made' $send $(cast wallet address --account ann) 1
+        $send {ACCOUNT} 2 --pay-gas-myself --account ben"
+    ));
 }
 
 #[test]

@@ -31,6 +31,9 @@ pub struct RouteArgs {
     /// Send the call from your own account, which everyone can then link to it
     #[arg(long, conflicts_with = "relayer")]
     pay_gas_myself: bool,
+    /// Send the call even if everyone can tell whose it is, as with the only deposit or member
+    #[arg(long)]
+    pub allow_link: bool,
 }
 
 impl RouteArgs {
@@ -51,6 +54,23 @@ impl RouteArgs {
             }
             command(profile)
         })
+    }
+
+    /// Call it before sending a call that reveals its user. `link` says what everyone would learn,
+    /// and `remedy` how the user can avoid that. Prints a warning if the call may be sent.
+    ///
+    /// # Errors
+    ///
+    /// If the chain is public, and the user has not passed `--allow-link`.
+    pub fn check_link(&self, profile: &Profile, link: &str, remedy: &str) -> Result<()> {
+        if !self.allow_link && !profile.reader().network().is_local() {
+            return Err(Error::new(format_args!(
+                "{link}. Nothing was sent: {remedy}, or accept this with --allow-link"
+            )));
+        }
+
+        notice(format_args!("WARNING: {link}."));
+        Ok(())
     }
 
     /// Settles the earlier calls of `contract`, and asks the relayer for its fee. Call it before
