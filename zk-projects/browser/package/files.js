@@ -12,10 +12,16 @@ export const PRIME = 21888242871839275222246405745257275088548364400416034343698
 /** Returns a module of Node.js, or `undefined` in a browser. Bundlers would try to resolve an import. */
 export const builtin = (name) => globalThis.process?.getBuiltinModule?.(`node:${name}`);
 
+/** Prints to standard error if NODE_DEBUG contains `keyproof`. */
+export const debug = builtin("util")?.debuglog("keyproof") ?? (() => {});
+
 /** Returns the error for a file of the kind `zkey`, `wtns` or `wasm`. */
 export const unusable = (kind, problem) => new Error(`the .${kind} file cannot be used: ${problem}`);
 
-/** Returns the `size` of a file, and a function `read(start, end)` that returns a copy of these bytes. */
+/**
+ * Returns the `size` of a file, a function `read(start, end)` that returns a copy of these bytes,
+ * and the absolute `path` of a regular file.
+ */
 export async function openFile(source, kind) {
   if (typeof source === "string" || source instanceof URL) {
     const isPath = builtin("fs") && !/^(https?|blob|data):/.test(source);
@@ -68,7 +74,8 @@ async function openPath(path) {
       await handle.close();
     }
   }
-  return { size: status.size, read };
+  // A file without a name, as behind /dev/fd, has no path that another process could open.
+  return { size: status.size, read, path: await fs.realpath(path).catch(() => undefined) };
 }
 
 /** Returns a function from a section's number to the `start` and `end` of its content. */

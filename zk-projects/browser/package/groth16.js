@@ -1,7 +1,8 @@
 // The functions of index.d.ts. They take the arguments of snarkjs, also those that they do not need.
-import { PRIME, SCALAR_BYTES, builtin, findSections, openFile, readFile, toBigInt, unusable } from "./files.js";
+import { PRIME, SCALAR_BYTES, builtin, debug, findSections, openFile, readFile, toBigInt, unusable } from "./files.js";
 import { readSignals, toInteger } from "./input.js";
 import { ProvingKey } from "./key.js";
+import * as native from "./native.js";
 import { Lender, thisThread, workers } from "./pool.js";
 import { delegate } from "./snarkjs.js";
 
@@ -13,25 +14,45 @@ const permits = new Lender(Array(workers.size).fill("permit"));
 
 export async function fullProve(input, wasm, zkey, logger, _witnessOptions, options) {
   const signals = readSignals(input);
-  return proveWith(zkey, options, (pool) => runCircuit(pool, wasm, signals, logger));
+  return proveWith(zkey, options, (backend) => runCircuit(backend, wasm, signals, logger));
 }
 
 export async function prove(zkey, witness, _logger, options) {
   return proveWith(zkey, options, async () => witness);
 }
 
-/** Checks the key while `getWitness` runs, and then creates the proof. */
+/** Returns where a call computes: in `program` if there is one, and otherwise in the threads of `pool`. */
+async function chooseBackend(options) {
+  return options?.singleThread ? { pool: thisThread } : { pool: workers, program: await native.findProgram() };
+}
+
+/** Opens the key while `getWitness` runs, and then creates the proof. */
 function proveWith(zkey, options, getWitness) {
-  const pool = options?.singleThread ? thisThread : workers;
   return permits.use(async () => {
-    const [key, wires] = await Promise.all([ProvingKey.open(zkey, pool), getWitness(pool).then(readWires)]);
+    const backend = await chooseBackend(options);
+    const { pool, program } = backend;
+    const opening = openFile(zkey, "zkey");
+    const checkKey = async () => ProvingKey.open(await opening, pool);
+    const [file, wires, checked] = await Promise.all([opening, getWitness(backend).then(readWires), program ? undefined : checkKey()]);
+
+    const result = program && (await native.prove(program, file, wires));
+    if (result) return result;
+
+    debug("proof: WebAssembly");
+    const key = checked ?? (await checkKey());
     return key.prove(wires);
   });
 }
 
-async function runCircuit(pool, wasm, signals, logger) {
+async function runCircuit({ pool, program }, wasm, signals, logger) {
+  const generator = await readFile(wasm, "wasm");
   const log = logger?.info?.bind(logger);
-  return pool.run("witness", [await readFile(wasm, "wasm"), signals], log);
+
+  const witness = program && (await native.witness(program, generator, signals, log));
+  if (witness) return witness;
+
+  debug("witness: WebAssembly");
+  return pool.run("witness", [generator, signals], log);
 }
 
 /** Returns the bytes of all values in a .wtns file. */
@@ -52,7 +73,7 @@ export async function calculateWitness(input, wasm, target) {
   const isPath = fs && typeof target === "string";
   if (!isPath && target?.type !== "mem") throw new Error('the witness must go to { type: "mem" }, or to a path in Node.js');
 
-  const witness = await runCircuit(workers, wasm, readSignals(input));
+  const witness = await runCircuit(await chooseBackend(), wasm, readSignals(input));
   if (isPath) {
     // The witness contains the secrets. An existing file would keep its permissions.
     const temporary = `${target}.${crypto.randomUUID()}`;
@@ -71,7 +92,7 @@ export async function exportWitness(witness) {
 
 export async function exportVerificationKey(zkey, logger) {
   try {
-    const key = await ProvingKey.open(zkey, workers);
+    const key = await ProvingKey.open(await openFile(zkey, "zkey"), workers);
     return await key.verificationKey();
   } catch (error) {
     // In snarkjs, this function also serves PLONK and FFLONK.

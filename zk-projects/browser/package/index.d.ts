@@ -41,12 +41,15 @@ export interface Logger {
 }
 
 export interface ProverOptions {
-  /** Computes in the calling thread, even if workers are available. */
+  /** Computes in the calling thread, even if workers or `zk-prove` are available. */
   singleThread?: boolean;
 }
 
 /** A function that runs in snarkjs. It rejects unless the project has installed `snarkjs-original`. */
 export type Delegated = (...values: any[]) => Promise<any>;
+
+/** A step of the trusted setup, with the arguments of snarkjs. It runs in `zk-prove` if that is installed, and is otherwise delegated. */
+export type SetupStep = Delegated;
 
 /** An element of the scalar field of BN254. A string is decimal, or hexadecimal after `0x`. */
 export type FieldElement = NumericString | number | bigint;
@@ -165,8 +168,8 @@ export namespace zKey {
   /** Returns the parsed `verification_key.json` of a proving key. */
   function exportVerificationKey(zkey: ZKArtifact, logger?: Logger | null): Promise<any>;
 
-  const newZKey: Delegated, contribute: Delegated, beacon: Delegated, verifyFromR1cs: Delegated, verifyFromInit: Delegated;
-  const exportSolidityVerifier: Delegated, exportJson: Delegated;
+  const newZKey: SetupStep, contribute: SetupStep, beacon: SetupStep, verifyFromR1cs: SetupStep;
+  const verifyFromInit: Delegated, exportSolidityVerifier: Delegated, exportJson: Delegated;
   const exportBellman: Delegated, bellmanContribute: Delegated, importBellman: Delegated;
 }
 
@@ -177,6 +180,7 @@ export namespace curves {
   const getCurveFromQ: Delegated, getCurveFromR: Delegated;
 }
 
+/** `contribute`, `beacon`, `preparePhase2` and `verify` are each a {@link SetupStep}. */
 export const powersOfTau: Record<string, Delegated>;
 export const r1cs: Record<string, Delegated>;
 export const plonk: Record<string, Delegated>;

@@ -1,5 +1,5 @@
 // Creates a proof from the jobs that the module `proof::prove::split` describes.
-import { HEADER_BYTES, SCALAR_BYTES, SECTION_COUNT_OFFSET, concat, findSections, openFile, unusable } from "./files.js";
+import { HEADER_BYTES, SCALAR_BYTES, SECTION_COUNT_OFFSET, concat, findSections, unusable } from "./files.js";
 
 /** The sections with the protocol, the header, the points of the public signals, and the ceremony. */
 const SHORT_SECTIONS = [1, 2, 3, 10];
@@ -19,8 +19,8 @@ const MAX_PIECE = 1 << 17;
 
 /** A checked .zkey whose long sections stay in the file. */
 export class ProvingKey {
-  static async open(source, pool) {
-    const file = await openFile(source, "zkey");
+  /** `file` is a result of `openFile`. */
+  static async open(file, pool) {
     const section = await findSections(file, "zkey");
 
     // The summary is a .zkey that has only the short sections.

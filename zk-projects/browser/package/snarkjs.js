@@ -1,6 +1,6 @@
 // Lets this package stand in for snarkjs in a whole project. Functions that it does not implement
 // are delegated to the project's own copy of snarkjs.
-import { builtin } from "./files.js";
+import { builtin, debug } from "./files.js";
 
 /** The npm alias of snarkjs, whose own name may refer to this package. */
 const ORIGINAL = "snarkjs-original";
@@ -8,11 +8,11 @@ const ORIGINAL = "snarkjs-original";
 /** A curve for callers that only want to stop its workers. Ours do not keep Node.js alive. */
 const idleCurve = { async terminate() {} };
 
-/** Prints to standard error if NODE_DEBUG contains `keyproof`. */
-const debug = builtin("util")?.debuglog("keyproof") ?? (() => {});
-
 // The dependency is optional, so bundlers must not resolve it.
 const loadOriginal = () => import(/* @vite-ignore */ /* webpackIgnore: true */ ORIGINAL);
+
+/** Returns whether the project has its own copy of snarkjs. */
+export const isInstalled = () => loadOriginal().then(() => true, () => false);
 
 /** Returns the namespace `group` of snarkjs, from our functions and the names of the delegated ones. */
 export function namespace(group, own, delegated = []) {
@@ -48,6 +48,5 @@ export async function delegate(group, name, ...values) {
 
 /** Returns the curve of snarkjs or, in a project without it, one that can only be terminated. */
 export async function getCurveFromName(...values) {
-  const original = await loadOriginal().catch(() => undefined);
-  return original ? delegate("curves", "getCurveFromName", ...values) : idleCurve;
+  return (await isInstalled()) ? delegate("curves", "getCurveFromName", ...values) : idleCurve;
 }

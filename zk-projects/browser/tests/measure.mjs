@@ -1,4 +1,5 @@
-// Compares the elapsed time of `fullProve` with that of snarkjs, in Node.js and in Chromium.
+// Compares the elapsed time of `fullProve` with that of snarkjs, in Node.js and in Chromium, and in
+// Node.js also the CPU time. ZK_PROVE is the absolute path of an optimised `zk-prove`.
 // Usage: node zk-projects/browser/tests/measure.mjs INPUT.json CIRCUIT.wasm KEY.zkey [ROUNDS]
 import { execFileSync } from "node:child_process";
 import { copyFileSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
@@ -16,20 +17,25 @@ writeFileSync(join(place, "index.html"), "<!doctype html>");
 
 /** Returns the seconds of the first call, which also starts the workers, and of the second one. */
 async function proveTwice(groth16, input) {
+  // The fields utime, stime, cutime and cstime of proc_pid_stat(5), which count hundredths of a second.
+  const stat = () => globalThis.process?.getBuiltinModule("fs").readFileSync("/proc/self/stat", "utf8");
+  const cpuSeconds = () => stat()?.split(") ")[1].split(" ").slice(11, 15).reduce((sum, ticks) => sum + ticks / 100, 0);
+
   const seconds = {};
-  for (const call of ["first", "second"]) {
-    const began = performance.now();
+  for (const call of ["first call", "second call"]) {
+    const [began, cpuBefore] = [performance.now(), cpuSeconds()];
     await groth16.fullProve(input, "circuit.wasm", "key.zkey");
     seconds[call] = (performance.now() - began) / 1000;
+    if (cpuBefore !== undefined) seconds[`${call}, CPU`] = cpuSeconds() - cpuBefore;
   }
   return seconds;
 }
 const measurement = (library) => `(${proveTwice})(${library}.groth16, ${JSON.stringify(input)})`;
 
-function inNode(name) {
+function inNode(name, prover) {
   const script = `console.log(JSON.stringify(await ${measurement(`(await import("${name}"))`)})); process.exit();`;
   writeFileSync(join(place, "measure.js"), script);
-  return JSON.parse(execFileSync(process.execPath, ["measure.js"], { cwd: place }));
+  return JSON.parse(execFileSync(process.execPath, ["measure.js"], { cwd: place, env: { KEYPROOF_PROVER: prover, XDG_CACHE_HOME: place } }));
 }
 
 let browser;
@@ -45,7 +51,12 @@ async function inChromium(name) {
 
 const median = (runs, call) => runs.map((run) => run[call]).sort((a, b) => a - b)[runs.length >> 1];
 
-for (const [platform, measure] of [["Node.js", inNode], ["Chromium", inChromium]]) {
+const platforms = {
+  "Node.js with zk-prove": (name) => inNode(name, process.env.ZK_PROVE),
+  "Node.js": (name) => inNode(name, "wasm"),
+  Chromium: inChromium,
+};
+for (const [platform, measure] of Object.entries(platforms)) {
   const ours = [];
   const theirs = [];
   for (let round = 0; round < rounds; round++) {
@@ -53,10 +64,10 @@ for (const [platform, measure] of [["Node.js", inNode], ["Chromium", inChromium]
     theirs.push(await measure("snarkjs"));
   }
 
-  for (const call of ["first", "second"]) {
+  for (const call of Object.keys(ours[0])) {
     const own = median(ours, call);
     const other = median(theirs, call);
-    console.log(`${platform}, ${call} call: ${own.toFixed(2)} s, snarkjs ${other.toFixed(2)} s, ratio ${(own / other).toFixed(2)}`);
+    console.log(`${platform}, ${call}: ${own.toFixed(2)} s, snarkjs ${other.toFixed(2)} s, ratio ${(own / other).toFixed(2)}`);
   }
 }
 await browser.close();

@@ -1,10 +1,10 @@
 // Uses the result of `npm pack` as another project would, and compares it with snarkjs.
-// `cargo test -p zk-prove --test cli packed -- --ignored` runs this file.
+// `cargo test -p zk-prove --test cli packed -- --ignored` runs this file, once for each value of KEYPROOF_PROVER.
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
-import { cpSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { after, test } from "node:test";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import * as snarkjs from "snarkjs";
@@ -17,6 +17,9 @@ const PRIME = 218882428718392752222464057452572750885483644004160343436982041865
 const source = (path) => fileURLToPath(new URL(`../../${path}`, import.meta.url));
 const readJson = (path) => JSON.parse(readFileSync(path));
 const node = (...words) => execFileSync(process.execPath, words, { encoding: "utf8", timeout: 600_000 });
+
+const isNative = process.env.KEYPROOF_PROVER !== "wasm";
+process.env.XDG_CACHE_HOME = join(place, "cache");
 
 installPackage();
 process.chdir(place);
@@ -151,7 +154,7 @@ test("each mistake has a message, and the next call works", async () => {
     [() => groth16.fullProve(input, wasm, "missing.zkey"), /cannot read .* missing\.zkey/],
     [() => groth16.fullProve(input, wasm, "public/fresh.zkey"), /no contribution/],
     [() => groth16.prove(zkey, flipped("public/witness.wtns", 32)), /does not satisfy/],
-    [() => zKey.newZKey(), /zKey.newZKey needs snarkjs.*npm install/],
+    [() => zKey.exportJson(), /zKey.exportJson needs snarkjs.*npm install/],
     [() => groth16.verify(verificationKey, proof, publicSignals), /order of the arguments/],
     [() => groth16.verify({ ...verificationKey, vk_delta_2: verificationKey.vk_gamma_2 }, publicSignals, proof), /no contribution/],
   ]) {
@@ -171,7 +174,7 @@ test("a point outside the subgroup is blamed on the key", async () => {
   const section = await findSections(await openFile(key), "zkey");
   key.set([...x, ...y], section(B_G2).start);
 
-  await assert.rejects(groth16.fullProve(input, wasm, key), /\.zkey .* outside the subgroup/);
+  await assert.rejects(groth16.fullProve(input, wasm, key), /\.zkey .* (outside|not in) the subgroup/);
 });
 
 test("a key without the rows of its public inputs is rejected", async () => {
@@ -194,8 +197,8 @@ test("the package has the API of snarkjs, and our licenses", () => {
 });
 
 /** Runs a module in a new process, and returns the package's debug log. */
-function traceCalls(program) {
-  const options = { input: program, env: { NODE_DEBUG: "keyproof" }, encoding: "utf8", timeout: 600_000 };
+function traceCalls(program, variables = { KEYPROOF_PROVER: process.env.KEYPROOF_PROVER }) {
+  const options = { input: program, env: { NODE_DEBUG: "keyproof", ...variables }, encoding: "utf8", timeout: 600_000 };
   const { status, stderr } = spawnSync(process.execPath, ["--input-type=module"], options);
   assert.equal(status, 0, stderr);
   return stderr;
@@ -210,10 +213,10 @@ test("a program terminates the curve, and proves again", () => {
     await groth16.prove("${zkey}", "public/witness.wtns");`);
 });
 
-test("snarkjs creates the keys, and the package proves", (context) => {
+test("a project with snarkjs creates keys, and the package proves", (context) => {
   symlinkSync(source("node_modules/snarkjs"), "node_modules/snarkjs-original");
   context.after(() => rmSync("node_modules/snarkjs-original"));
-  ["ptn bn128 6 0.ptau", "ptc 0.ptau 1.ptau", "pt2 1.ptau 2.ptau"].forEach((command) => run(command));
+  ["ptn bn128 6 0.ptau", "ptc 0.ptau 1.ptau", "pt2 1.ptau 2.ptau", "pt2 0.ptau insecure.ptau"].forEach((command) => run(command));
 
   const log = traceCalls(`
     import { curves, groth16, plonk, wtns, zKey } from "keyproof-prover";
@@ -222,10 +225,70 @@ test("snarkjs creates the keys, and the package proves", (context) => {
     await zKey.contribute("0.zkey", "1.zkey", "name", "entropy");
     await groth16.prove("1.zkey", "new.wtns");
 
+    // zk-prove rejects powers of tau without a contribution.
+    await zKey.newZKey("public/circuit.r1cs", "insecure.ptau", "0.zkey");
+
     await plonk.setup("public/circuit.r1cs", "2.ptau", "plonk.zkey");
     await zKey.exportVerificationKey("plonk.zkey");
     await (await curves.getCurveFromName("bn128")).terminate();`);
-  assert.match(log, /zKey.newZKey: delegated to snarkjs.*groth16.prove: keyproof-prover/s);
+  assert.equal(log.includes("zKey.contribute: delegated to snarkjs"), !isNative);
+  assert.match(log, /groth16.prove: keyproof-prover.*zKey.newZKey: delegated to snarkjs/s);
+});
+
+const PROVE = `import { groth16 } from "keyproof-prover"; await groth16.fullProve(${JSON.stringify(input)}, "${wasm}", "${zkey}");`;
+const proversIn = (log) => log.match(/(?<=(witness|proof): ).*/g);
+
+test("the log names the prover", () => {
+  const name = isNative ? process.env.ZK_PROVE : "WebAssembly";
+  assert.deepEqual(proversIn(traceCalls(PROVE)), [name, name]);
+});
+
+/** Writes a shell script with the name `zk-prove`. */
+function writeProgram(directory, script) {
+  mkdirSync(directory, { recursive: true });
+  writeFileSync(join(directory, "zk-prove"), `#!/bin/sh\n${script}`, { mode: 0o755 });
+  return join(place, directory);
+}
+
+test("only an installed zk-prove is taken from PATH", { skip: !isNative }, () => {
+  const [here, dependencies] = [".", "node_modules/.bin", "bin"].map((directory) => writeProgram(directory, `: > ${place}/started`));
+  const PATH = ["", ".", "bin", here, dependencies, dirname(process.env.ZK_PROVE)].join(":");
+
+  assert.deepEqual(proversIn(traceCalls(PROVE, { PATH })), [process.env.ZK_PROVE, process.env.ZK_PROVE]);
+  assert.ok(!existsSync("started"));
+});
+
+test("WebAssembly replaces a zk-prove that is old or killed", { skip: !isNative }, () => {
+  const old = writeProgram("old", "exit 2");
+  assert.match(traceCalls(PROVE, { PATH: old }), /too old.*proof: WebAssembly/s);
+
+  const killed = writeProgram("killed", `[ $2 = protocol ] && exec ${process.env.ZK_PROVE} "$@"; kill -9 $$`);
+  assert.match(traceCalls(PROVE, { PATH: killed }), /SIGKILL.*witness: WebAssembly.*SIGKILL.*proof: WebAssembly/s);
+});
+
+test("the setup needs no snarkjs, and gives its results", { skip: !isNative }, async () => {
+  const { powersOfTau } = prover;
+  const r1cs = "public/circuit.r1cs";
+  const [contributed, initial, expected] = [{ type: "mem" }, { type: "mem" }, { type: "mem" }];
+
+  run("ptn bn128 6 new.ptau");
+  assert.equal((await powersOfTau.contribute("new.ptau", contributed, "-ann", "entropy")).length, 64);
+  const beaconHash = await powersOfTau.beacon(contributed, "beacon.ptau", "last", "0102", 10);
+  assert.deepEqual(beaconHash, await snarkjs.powersOfTau.beacon(contributed, { type: "mem" }, "last", "0102", 10));
+  await powersOfTau.preparePhase2("beacon.ptau", "final.ptau");
+  assert.equal(await powersOfTau.verify("final.ptau"), true);
+
+  assert.deepEqual(await zKey.newZKey(r1cs, "final.ptau", initial), await snarkjs.zKey.newZKey(r1cs, "final.ptau", expected));
+  assert.deepEqual(initial.data, expected.data);
+
+  await zKey.contribute(initial, "ann.zkey", "ann", "entropy");
+  const keyHash = await zKey.beacon("ann.zkey", { type: "file", fileName: "last.zkey" }, "last", "0102", "10");
+  assert.deepEqual(keyHash, await snarkjs.zKey.beacon("ann.zkey", { type: "mem" }, "last", "0102", 10));
+  assert.equal(await snarkjs.zKey.verifyFromR1cs(r1cs, "final.ptau", "last.zkey"), true);
+  assert.equal(await zKey.verifyFromR1cs(r1cs, "final.ptau", "last.zkey"), true);
+  assert.equal(await zKey.verifyFromR1cs(r1cs, "final.ptau", zkey), false);
+
+  await assert.rejects(zKey.newZKey(r1cs, "beacon.ptau", initial), /prepare/);
 });
 
 test("a TypeScript program compiles, proves, and exits by itself", async () => {
@@ -258,7 +321,7 @@ async function assertPageProves(url) {
   await page.close();
 }
 
-test("a page proves with Vite, in development and in production", async (context) => {
+test("a page proves with Vite, in development and in production", { skip: isNative }, async (context) => {
   writePage("index.html", "keyproof-prover");
   const address = { host: "127.0.0.1", port: 0 };
   const config = { root: place, logLevel: "error", server: address, preview: address };
@@ -274,12 +337,12 @@ test("a page proves with Vite, in development and in production", async (context
   await assertPageProves(production.resolvedUrls.local[0]);
 });
 
-test("a page proves with the package from another origin", async () => {
+test("a page proves with the package from another origin", { skip: isNative }, async () => {
   writePage("public/other.html", `${await serveFiles()}/node_modules/keyproof-prover/dist/index.js`);
   await assertPageProves(`${await serveFiles()}/public/other.html`);
 });
 
-test("a page that may not start workers proves and verifies", async () => {
+test("a page that may not start workers proves and verifies", { skip: isNative }, async () => {
   const origin = await serveFiles();
   const policy = "script-src 'self' 'wasm-unsafe-eval'";
   writeFileSync("public/strict.html", `<!doctype html><meta http-equiv="Content-Security-Policy" content="${policy}">`);

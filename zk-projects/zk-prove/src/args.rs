@@ -45,7 +45,8 @@ fn help_template() -> String {
     let first_application = applications::APPLICATIONS.first().map(Entry::name);
     let mut page = "{about}\n\n{usage-heading} {usage}\n".to_owned();
 
-    for command in Command::augment_subcommands(clap::Command::default()).get_subcommands() {
+    let all = Command::augment_subcommands(clap::Command::default());
+    for command in all.get_subcommands().filter(|command| !command.is_hide_set()) {
         let name = command.get_name();
         let about = command.get_about().unwrap_or_default();
         page += match name {
@@ -149,6 +150,9 @@ pub(crate) enum Command {
     /// Serve a page that proves in your browser
     #[command(after_help = "Example:\n  zk-prove browser    # then open the printed address")]
     Browser(web::ListenArgs),
+    /// Answer one request of the JavaScript package keyproof-prover
+    #[command(subcommand, hide = true, after_help = "Example:\n  zk-prove js-package protocol")]
+    JsPackage(crate::commands::package::Request),
 }
 
 #[derive(Debug, Subcommand)]
@@ -175,7 +179,7 @@ pub(crate) enum Export {
 
 #[derive(Debug, Clone, Copy, Default, ValueEnum)]
 pub(crate) enum Abi {
-    /// `verify(proof, inputs...)`, which reverts unless the proof is valid
+    /// `verify(proof, inputs)` and `verifyUnpacked`, which revert unless the proof is valid
     #[default]
     Reverting,
     /// `verifyProof(a, b, c, inputs) returns (bool)`, as in the contracts of snarkjs

@@ -94,6 +94,8 @@ pub(crate) enum CliError {
         "this zk-prove was built without Noir: run `cargo xtask install` in the repository, and use the zk-prove that it installs"
     )]
     WithoutNoir,
+    #[error("{0}")]
+    PackageRequest(String),
     #[error("cannot write to standard output: {0}")]
     Output(io::Error),
 }

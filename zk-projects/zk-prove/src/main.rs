@@ -75,6 +75,10 @@ fn main() -> ExitCode {
         Ok(CommandStatus::Rejected) => ExitCode::FAILURE,
         Ok(CommandStatus::Undecided) => ExitCode::from(UNDECIDED),
         Ok(CommandStatus::Failed) => ExitCode::from(MISUSE),
+        Err(error::CliError::PackageRequest(reason)) => {
+            command_line::print_to_stderr(reason);
+            ExitCode::from(commands::package::REJECTED)
+        }
         Err(error) => {
             command_line::print_to_stderr(format_args!("zk-prove: {error}"));
             let code = if error.is_misuse() {

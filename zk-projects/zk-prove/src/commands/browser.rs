@@ -33,8 +33,10 @@ pub(crate) static PROVER: BrowserProver = BrowserProver {
         "input.js",
         "jobs.js",
         "key.js",
+        "native.js",
         "pages.js",
         "pool.js",
+        "setup.js",
         "snarkjs.js",
         "worker.js"
     ],

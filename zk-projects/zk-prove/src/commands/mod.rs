@@ -10,6 +10,7 @@ mod inspect;
 pub(crate) mod new;
 #[cfg(feature = "noir")]
 pub(crate) mod noir;
+pub(crate) mod package;
 mod r1cs;
 pub(crate) mod relay;
 mod statement;
@@ -66,6 +67,7 @@ pub(crate) fn run(arguments: Arguments) -> Result<CommandStatus, CliError> {
         Command::Groth16(command) => groth16::run(command, output),
         Command::Wtns(command) => groth16::wtns(command, output),
         Command::R1cs(command) => r1cs::run(command, output),
+        Command::JsPackage(request) => package::run(request),
         Command::Halo2(rest) => Err(crate::external::run("halo2", &rest, json)),
         Command::Zkvm(rest) => Err(crate::external::run("zkvm", &rest, json)),
         Command::Compare(options) => crate::compare::run(&options, output),

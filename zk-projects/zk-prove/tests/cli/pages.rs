@@ -34,7 +34,11 @@ fn run_with(mut node: Command, script: &str, arguments: &[&str]) {
 #[ignore = "needs Chromium"]
 fn packed_package_replaces_snarkjs() {
     let _packing = PACKING.lock();
-    run_with(Command::new("node"), "package.mjs", &[]);
+    for prover in ["wasm", env!("CARGO_BIN_EXE_zk-prove")] {
+        let mut node = Command::new("node");
+        node.env("KEYPROOF_PROVER", prover);
+        run_with(node, "package.mjs", &[]);
+    }
 }
 
 #[test]
