@@ -130,12 +130,15 @@ enum Target {
     /// kvs-server --store, compared with tikv-client
     #[cfg(feature = "tikv")]
     SharedStore,
-    /// From input to proof for Circom circuits, compared with snarkjs and rapidsnark
+    /// From input to proof for Circom circuits, compared with snarkjs, rapidsnark and gnark
     #[cfg(feature = "zk")]
     Zk,
     /// Time and memory of the provers, from 2^14 to 2^21 constraints
     #[cfg(feature = "zk")]
     ZkScaling,
+    /// The trusted setup of a circuit, compared with snarkjs
+    #[cfg(feature = "zk")]
+    ZkSetup,
     /// A mixer's user on anvil, with a large pool and an empty one
     #[cfg(feature = "zk")]
     Wallet,
@@ -154,7 +157,7 @@ impl Target {
         match self {
             Self::Rates | Self::LargeData | Self::Queue | Self::Backlog => true,
             #[cfg(feature = "zk")]
-            Self::Zk | Self::Wallet => true,
+            Self::Zk | Self::ZkSetup | Self::Wallet => true,
             _ => false,
         }
     }
@@ -270,6 +273,8 @@ fn measure(target: Target, bench: &Bench, arguments: &Arguments) -> Result<Secti
         Target::Zk => zk::section(bench, &arguments.zk, section),
         #[cfg(feature = "zk")]
         Target::ZkScaling => zk::scaling::section(bench, &arguments.scaling, section),
+        #[cfg(feature = "zk")]
+        Target::ZkSetup => zk::setup::section(bench, section),
         #[cfg(feature = "zk")]
         Target::Wallet => wallet::section(bench, &arguments.wallet, section),
     }?;

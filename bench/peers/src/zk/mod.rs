@@ -1,16 +1,18 @@
 //! `zk`: the time from an input to a proof, for Circom circuits of other projects.
 //!
 //! Every toolchain runs as its users run it, with the same generator, input and key. `witness`
-//! covers the command that writes the `.wtns` file, and `total` all commands from the input to the
-//! proof. If a witness differs from ours, or a proof does not verify, the measurement fails. The
-//! keys are development keys: the duration of a ceremony is not measured.
+//! covers the command that writes the `.wtns` file, `proof` the one that proves it, and `total` all
+//! commands from the input to the proof. If a witness differs from ours, or a proof does not
+//! verify, the measurement fails. gnark has only the figure `proof`, and a key of its own.
 
 mod child;
 mod files;
+mod gnark;
 mod plot;
 pub(crate) mod process;
 mod programs;
 pub(crate) mod scaling;
+pub(crate) mod setup;
 mod synthetic;
 
 use std::fs;
@@ -20,6 +22,7 @@ use std::process::Command;
 use test_support::{is_installed, root};
 
 use self::files::Files;
+use self::gnark::Gnark;
 use self::programs::measure;
 use super::error::{Result, cannot, wrong};
 use super::job::Figures;
@@ -132,6 +135,9 @@ impl Toolchain {
         }
         figures.extend(measure("total", self.full_prove(circuit), dir)?);
         circuit.files.verify(dir)?;
+
+        figures.extend(measure("proof", [self.prove(&circuit.files)], dir)?);
+        circuit.files.verify(dir)?;
         Ok(figures)
     }
 }
@@ -142,13 +148,13 @@ pub(crate) fn section(
     options: &CircuitOptions,
     section: &mut Section,
 ) -> Result<()> {
-    if !is_installed("circom") || !root().join(CIRCUITS).join(LIBRARIES[0]).is_dir() {
-        return Err(format!("`zk` needs circom, and `npm ci --prefix {CIRCUITS}`").into());
-    }
-
+    require_circom()?;
     let mut toolchains = vec![Toolchain::Keyproof(bench.zk_prove()?)];
     toolchains.extend(programs::snarkjs(section).map(Toolchain::Snarkjs));
     toolchains.extend(programs::rapidsnark(section).map(Toolchain::Native));
+
+    let programs = bench.temporary()?;
+    let gnark = Gnark::build(programs.path(), section)?;
 
     let mut sources = options.circuit.clone();
     if sources.is_empty() {
@@ -166,21 +172,43 @@ pub(crate) fn section(
         let dir = bench.temporary()?;
         eprintln!("bench: compiling {name}");
         let circuit = prepare(&absolute(&source)?, &toolchains, dir.path())?;
+        if let Some(gnark) = &gnark {
+            gnark.setup(dir.path())?;
+        }
 
+        let named = |figures: Figures| {
+            let rename = |(quantity, value)| (format!("{name} {quantity}"), value);
+            figures.into_iter().map(rename).collect()
+        };
         for run in 0..bench.runs {
             for toolchain in rotated(run, &toolchains) {
                 eprintln!("bench: run {}: {name}, {}", run + 1, toolchain.name());
                 let figures = toolchain.measure(&circuit, bench.temporary()?.path())?;
-                let named = |(quantity, value)| (format!("{name} {quantity}"), value);
-                section.add(
-                    run,
-                    toolchain.name(),
-                    figures.into_iter().map(named).collect(),
-                );
+                section.add(run, toolchain.name(), named(figures));
+            }
+            if let Some(gnark) = &gnark {
+                section.add(run, "gnark", named(gnark.prove(dir.path(), &circuit.files)?));
             }
         }
     }
     Ok(())
+}
+
+fn require_circom() -> Result<()> {
+    if !is_installed("circom") || !root().join(CIRCUITS).join(LIBRARIES[0]).is_dir() {
+        return Err(format!("this comparison needs circom, and `npm ci --prefix {CIRCUITS}`").into());
+    }
+    Ok(())
+}
+
+/// Returns the command that compiles a circuit's constraints into the current directory.
+fn circom(source: &Path) -> Command {
+    let mut command = Command::new("circom");
+    command.arg(source).args(["--O2", "--r1cs"]);
+    for library in LIBRARIES {
+        command.arg("-l").arg(root().join(CIRCUITS).join(library));
+    }
+    command
 }
 
 /// Compiles the circuit into `dir`. The first toolchain, ours, creates its key and its witness.
@@ -197,14 +225,7 @@ fn prepare(source: &Path, toolchains: &[Toolchain], dir: &Path) -> Result<Circui
         process::run(command.current_dir(at), &dir.join("output")).map(drop)
     };
 
-    let mut compile = Command::new("circom");
-    compile
-        .arg(source)
-        .args(["--O2", "--r1cs", "--wasm", "--c"]);
-    for library in LIBRARIES {
-        compile.arg("-l").arg(root().join(CIRCUITS).join(library));
-    }
-    run(&mut compile, dir)?;
+    run(circom(source).args(["--wasm", "--c"]), dir)?;
     if toolchains
         .iter()
         .any(|toolchain| matches!(toolchain, Toolchain::Native(_)))
