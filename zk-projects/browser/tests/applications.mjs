@@ -1,34 +1,20 @@
 // Follows the README of the login example, and compares the package's `merkle` and `password` with `zk-prove`.
 // `cargo test -p zk-prove --test cli applications_work -- --ignored` runs this file.
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 import { after, test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { PRIME, findSections, openFile } from "../package/files.js";
-import { checkLook, launch, place, run } from "./support.mjs";
-
-const readme = readFileSync(new URL("../../examples/password-login/README.md", import.meta.url), "utf8");
-const [, installation] = /```sh\n(.*?)```/s.exec(readme);
-const env = {
-  ...process.env,
-  PATH: `${dirname(process.env.ZK_PROVE)}:${process.env.PATH}`,
-  SOURCES: fileURLToPath(new URL("../../..", import.meta.url)),
-  npm_config_audit: "false",
-};
+import { checkLook, launch, place, run, startLoginExample } from "./support.mjs";
 
 process.chdir(place);
-execFileSync("bash", ["-ec", `${installation} npm test`], { env, stdio: "inherit" });
-
+const origin = await startLoginExample("npm test");
 const { merkle, password } = createRequire(join(place, "main.cjs"))("keyproof-prover");
-const { startServer } = await import(join(place, "server.js"));
-const { server, origin } = await startServer({ port: 0 });
 
 const browser = await launch();
-after(() => Promise.all([browser.close(), server.close()]));
+after(() => browser.close());
 const page = await browser.newPage();
 page.setDefaultTimeout(600_000);
 await page.goto(origin);
@@ -141,7 +127,7 @@ test("password proofs agree with zk-prove", async () => {
   await assert.rejects(password.commitment({ ...credentials, key: undefined }), /"key" is missing/);
 });
 
-test("the example's page never sends a password", async () => {
+test("the example's page never sends a password, and shows a rejected replay", async () => {
   const [first, second] = ["first-horse-battery", "second-horse-battery"];
   let sent = "";
   page.on("request", (request) => (sent += request.url() + request.postData()));
@@ -155,6 +141,17 @@ test("the example's page never sends a password", async () => {
 
   await submit("register", ["ann", first, first], /Registered/);
   await submit("login", ["ann", first], /Logged in as ann/);
+
+  const commitment = await password.commitment({ service: origin, user: "ann", password: first, key: null });
+  assert.equal(await page.innerText("#stored-commitment"), commitment);
+  assert.match(await page.innerText("#verdict"), /^Accepted/);
+
+  await page.getByRole("button", { name: "Replay" }).click();
+  await page.locator("#replayed").waitFor();
+  assert.match(await page.innerText("#same-challenge"), /^Rejected: .* was used/);
+  assert.match(await page.innerText("#new-challenge"), /^Rejected: .* wrong/);
+  await checkLook(page, "the login example after a replay");
+
   await submit("change", [first, second, second], /Password changed/);
   await checkLook(page, "the login example");
 

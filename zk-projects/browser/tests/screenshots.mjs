@@ -7,7 +7,7 @@ import { dirname, join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { failingRun, MISSING_RESTRICTION } from "./raft-runs.mjs";
 import { invite, logIn, register } from "./served-vote.mjs";
-import { launch, place, run, serve } from "./support.mjs";
+import { launch, place, run, serve, startLoginExample } from "./support.mjs";
 
 const root = fileURLToPath(new URL("../../..", import.meta.url));
 const images = join(root, "docs/images");
@@ -96,6 +96,22 @@ async function prover() {
   await save("prover", { last: "#status" });
 }
 
+async function password() {
+  const wide = await browser.newPage({ viewport: { width: 1280, height: 900 } });
+  wide.setDefaultTimeout(120_000);
+  await wide.goto(await startLoginExample());
+
+  for (const form of ["#register", "#login"]) {
+    await wide.locator(form).getByLabel("User name").fill("ann");
+    for (const input of await wide.locator(`${form} [type=password]`).all()) await input.fill("correct horse battery staple");
+    await wide.click(`${form} button`);
+    await wide.locator("#status.good").waitFor({ state: "attached" });
+  }
+  await wide.getByRole("button", { name: "Replay" }).click();
+  await wide.locator("#replayed").waitFor();
+  await wide.screenshot({ path: join(images, "password.png"), fullPage: true });
+}
+
 /** Writes to a server, kills it, and reads again. Returns the commands with their output. */
 async function terminal() {
   // Fail if the port is in use, instead of writing to another server.
@@ -154,7 +170,7 @@ async function raft() {
 }
 
 // Arguments select some of the pictures.
-const pictures = { login, vote, ballot, prover, overview, raft };
+const pictures = { login, vote, ballot, prover, password, overview, raft };
 mkdirSync(images, { recursive: true });
 try {
   for (const name of process.argv.length > 2 ? process.argv.slice(2) : Object.keys(pictures)) await pictures[name]();

@@ -2,17 +2,18 @@
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, readFile, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFile, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { tmpdir } from "node:os";
-import { extname, join } from "node:path";
+import { dirname, extname, join } from "node:path";
 import { createInterface } from "node:readline";
+import { fileURLToPath } from "node:url";
 import axe from "axe-core";
 import { chromium } from "playwright-core";
 
 /** The working directory of all commands. */
 export const place = mkdtempSync(join(tmpdir(), "pages-"));
-const options = (variables) => ({ cwd: place, env: { PATH: process.env.PATH, XDG_CACHE_HOME: place, XDG_STATE_HOME: place, ...variables } });
+const options = (variables) => ({ cwd: place, env: { PATH: process.env.PATH, XDG_CACHE_HOME: join(place, "cache"), XDG_STATE_HOME: join(place, "state"), ...variables } });
 const servers = [];
 /** The lines that the servers have printed. */
 export const log = [];
@@ -55,6 +56,24 @@ export function installPackage() {
 
   writeFileSync(join(place, "package.json"), JSON.stringify({ type: "module" }));
   npm(place, "install", "--offline", "--no-audit", `./${archive}`);
+}
+
+/** Installs the login example in `place` as its README says, runs the shell `command`, and starts the server. Returns its URL. */
+export async function startLoginExample(command = "npm run keys") {
+  const readme = readFileSync(new URL("../../examples/password-login/README.md", import.meta.url), "utf8");
+  const [, installation] = /```sh\n(.*?)```/s.exec(readme);
+  const env = {
+    ...process.env,
+    PATH: `${dirname(process.env.ZK_PROVE)}:${process.env.PATH}`,
+    SOURCES: fileURLToPath(new URL("../../..", import.meta.url)),
+    npm_config_audit: "false",
+  };
+  execFileSync("bash", ["-ec", installation + command], { cwd: place, env, stdio: "inherit" });
+
+  const { startServer } = await import(join(place, "server.js"));
+  const { server, origin } = await startServer({ port: 0 });
+  server.unref();
+  return origin;
 }
 
 /** Serves the files in `place` to all origins, on a free port. Returns the URL. */

@@ -31,12 +31,14 @@ export class Accounts {
     this.#verificationKey = verificationKey;
   }
 
+  /** Returns all that the server stores about the password. */
   register({ user, commitment }) {
     if (!matches(user, /^[a-z0-9_]{1,32}$/)) throw new Rejection(400, "A user name has 1 to 32 lower-case letters, digits or underscores.");
     checkCommitment(commitment);
 
     if (this.#users.has(user)) throw new Rejection(409, "This user name is taken.");
     this.#users.set(user, { commitment, version: 0, failures: [] });
+    return { user, commitment };
   }
 
   /** Returns a nonce for one proof, and the secret token that must accompany this proof. */
@@ -45,11 +47,12 @@ export class Accounts {
     return { nonce, token: storeTemporarily(this.#challenges, nonce, CHALLENGE_MS) };
   }
 
-  /** Returns the token of a new session. */
+  /** Returns the `token` of a new session, and the `stored` record. The user has just proved that they know it. */
   logIn(challengeToken, { user, proof }) {
-    return this.#authenticate(challengeToken, { user, proof, action: ["login"] }, ({ version }) =>
-      storeTemporarily(this.#sessions, { user, version }, SESSION_MS),
-    );
+    return this.#authenticate(challengeToken, { user, proof, action: ["login"] }, ({ commitment, version }) => {
+      const token = storeTemporarily(this.#sessions, { user, version }, SESSION_MS);
+      return { token, stored: { user, commitment } };
+    });
   }
 
   /** Replaces the commitment, and ends all sessions of the user. The proof is for the old password. */
@@ -59,6 +62,7 @@ export class Accounts {
     return this.#authenticate(challengeToken, { user, proof, action: ["change-password", commitment] }, (account) => {
       account.commitment = commitment;
       account.version += 1;
+      return { user, commitment };
     });
   }
 

@@ -21,6 +21,7 @@ const FILES = new Map([
   ["GET /", file("public/index.html", "text/html")],
   ["GET /style.css", file("public/style.css", "text/css")],
   ["GET /page.js", file("public/page.js")],
+  ["GET /panel.js", file("public/panel.js")],
   ["GET /client.js", file("public/client.js")],
   ["GET /context.js", file("public/context.js")],
   [`GET /${PROVER}`, file(PROVER)],
@@ -81,8 +82,11 @@ async function callApi(accounts, route, body, cookies) {
       return { nonce };
     }
 
-    case "POST /api/login":
-      return cookies.set("session", await accounts.logIn(challengeToken(cookies, body), body));
+    case "POST /api/login": {
+      const { token, stored } = await accounts.logIn(challengeToken(cookies, body), body);
+      cookies.set("session", token);
+      return stored;
+    }
 
     case "POST /api/change-password":
       return accounts.changePassword(challengeToken(cookies, body), body);

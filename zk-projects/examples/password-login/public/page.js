@@ -1,6 +1,9 @@
 import { Client } from "./client.js";
+import { offerReplay, watchedFetch } from "./panel.js";
 
-const client = new Client(location.origin);
+const client = new Client(location.origin, watchedFetch);
+offerReplay(new Client(location.origin));
+
 const element = (id) => document.getElementById(id);
 const value = (id) => element(id).value;
 
@@ -19,19 +22,24 @@ function onSubmit(id, success, action) {
   form.addEventListener("submit", async (event) => {
     event.preventDefault();
     button.disabled = true;
-    element("status").textContent = "Working…";
+    showStatus("quiet", "Working…");
 
     try {
       await action();
       form.reset();
       await showSession();
-      element("status").textContent = success;
+      showStatus("good", success);
     } catch (error) {
-      element("status").textContent = error.message;
+      showStatus("bad", error.message);
     } finally {
       button.disabled = false;
     }
   });
+}
+
+function showStatus(style, text) {
+  element("status").className = style;
+  element("status").textContent = text;
 }
 
 function confirmed(id) {
