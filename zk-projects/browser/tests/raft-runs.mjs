@@ -18,6 +18,16 @@ export const LOCAL_READS = {
         #`,
 };
 
+export const SESSIONS_ONLY_ON_THE_LEADER = {
+  lab: "3a",
+  stage: "bad-network",
+  file: "store.py",
+  old: "self.sessions[str(client)] =",
+  wrong: `if self.role == "leader": self.sessions[str(client)] =`,
+};
+
+export const WRONG_SNAPSHOT_TERM = { lab: "2d", stage: "model", file: "snapshots.py", old: `self.log[index]["term"]`, wrong: "self.term" };
+
 /** Runs a stage on our Python solution with a bug, and returns the URL of its viewer. `lesson` is the program's path. */
 export function failingRun(lesson, { lab, stage, file, old, wrong }) {
   const repository = mkdtempSync(join(place, "raft-"));

@@ -1,6 +1,6 @@
 // Drives the course's viewer of Raft runs in Chromium, without a network. The argument is the path of `lesson`.
 import assert from "node:assert/strict";
-import { failingRun, LOCAL_READS, MISSING_RESTRICTION } from "./raft-runs.mjs";
+import { failingRun, LOCAL_READS, MISSING_RESTRICTION, SESSIONS_ONLY_ON_THE_LEADER, WRONG_SNAPSHOT_TERM } from "./raft-runs.mjs";
 import { checkLook, launch } from "./support.mjs";
 
 const lesson = process.argv[2];
@@ -37,5 +37,24 @@ assert.match(await page.locator("#network").textContent(), /partition/);
 const conflicts = await page.locator(".bar.marked").allTextContents();
 assert.ok(conflicts.length >= 2 && conflicts.some((label) => label.startsWith("get")), `${conflicts}`);
 await checkLook(page, "the violation of lab 3A");
+
+/** Returns whether the last element that matches `selector` ends inside the visible part of its scrolling `area`. */
+async function isInView(selector, area) {
+  const [inner, outer] = await Promise.all([page.locator(selector).last(), page.locator(area)].map((found) => found.boundingBox()));
+  return outer.x < inner.x + inner.width && inner.x + inner.width <= outer.x + outer.width;
+}
+
+await page.goto(failingRun(lesson, SESSIONS_ONLY_ON_THE_LEADER));
+assert.ok(await isInView(".active .committed", "#logs"));
+for (let index = 0; index < (await page.locator(".bar.marked").count()); index++) {
+  assert.ok(await isInView(`.bar.marked >> nth=${index}`, "#bars"), `red bar ${index}`);
+}
+assert.match(await page.innerText("#servers"), /assumes S\d:\d+/);
+assert.match(await page.innerText("#events"), /then assumes that server \d has the entries up to/);
+
+await page.goto(failingRun(lesson, WRONG_SNAPSHOT_TERM));
+assert.match(await page.innerText("tr.correct"), /snapshot, term \d+/);
+assert.ok((await page.evaluate(() => steps.length)) < 100, "the failing run is not shortened");
+await checkLook(page, "the violation of a model");
 
 await browser.close();

@@ -2,8 +2,9 @@
 //!
 //! The page is `page.html`, with the style sheet, the script and the [`Run`] as JSON inside it.
 
-use std::collections::HashMap;
-use std::path::Path;
+use std::collections::{BTreeMap, HashMap};
+use std::io;
+use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 use serde_json::json;
@@ -47,6 +48,7 @@ pub(crate) struct Step {
 
 /// The state of a Raft server, as far as its answers reveal it.
 #[derive(Clone, Default, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub(crate) struct Server {
     pub(crate) id: u64,
     /// The role, or `down`.
@@ -56,9 +58,13 @@ pub(crate) struct Server {
     pub(crate) votes: Vec<u64>,
     /// The index of the last entry in its snapshot.
     pub(crate) snapshot: u64,
+    /// The term of that entry; `None` if no message has revealed it.
+    pub(crate) snapshot_term: Option<u64>,
     /// The highest index that it has applied, or has announced as committed.
     pub(crate) committed: u64,
     pub(crate) log: Vec<Entry>,
+    /// For a leader, the `prevLogIndex` that it has last sent to each follower.
+    pub(crate) assumed: BTreeMap<u64, u64>,
 }
 
 /// An entry of a Raft log.
@@ -104,18 +110,25 @@ pub(crate) struct Run {
     pub(crate) requests: Vec<Request>,
     /// The index at which two servers have applied different commands.
     pub(crate) disputed_index: Option<u64>,
+    /// The state that a correct server has at the last step, if a model knows it.
+    pub(crate) correct: Option<Server>,
 }
 
 impl Run {
     /// Writes the page into `directory`, and tells the learner about it in `failure`.
     pub(crate) fn attach_to(self, failure: &mut Failure, directory: &Path) {
-        let path = directory.join(FILE);
-
         // The failure is complete without the page.
-        if std::fs::write(&path, self.page(Some(failure))).is_ok() {
+        if let Ok(path) = self.write(failure, directory) {
             let line = format!("Step through this run in your browser: {}", path.display());
             failure.timeline.push(line);
         }
+    }
+
+    /// Writes the page into `directory`, and returns its path.
+    pub(crate) fn write(self, failure: &Failure, directory: &Path) -> io::Result<PathBuf> {
+        let path = directory.join(FILE);
+        std::fs::write(&path, self.page(Some(failure)))?;
+        Ok(path)
     }
 
     /// Returns the page as HTML.
@@ -132,6 +145,7 @@ impl Run {
             "steps": steps,
             "requests": self.requests,
             "disputedIndex": self.disputed_index,
+            "correct": self.correct,
         });
 
         // The texts contain the output of the learner's program, which must not end the element.

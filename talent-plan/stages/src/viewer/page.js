@@ -6,6 +6,10 @@ const { steps, requests } = run;
 
 /** The scale of the request bars. */
 const PIXELS_PER_MS = 1.1;
+/** The time between two ends of red bars takes at most this many pixels, so that all of them are in view. */
+const MAX_GAP_PIXELS = 110;
+/** Where time is compressed, a shorter bar has no room for its label. */
+const LABEL_PIXELS = 60;
 /** The width of the clients' names before the bars, in pixels. */
 const BARS_LEFT = 64;
 /** The logs show at most this many of the highest indexes. */
@@ -55,6 +59,26 @@ function statesAfterEachStep() {
   });
 }
 
+/** Unhides the reply after which a leader sends another `prevLogIndex`: its effect shows only then. */
+function explainReplies() {
+  const latestReplies = new Map();
+  for (const [position, step] of steps.entries()) {
+    if (step.event.startsWith("AppendEntriesReply")) latestReplies.set(`${step.node} ${step.from}`, step);
+
+    const before = states[position - 1]?.servers.get(step.server?.id)?.assumed ?? {};
+    for (const [follower, index] of Object.entries(step.server?.assumed ?? {})) {
+      const link = `${step.node} server ${follower}`;
+      const reply = latestReplies.get(link);
+      if (before[follower] === index) continue;
+      latestReplies.delete(link);
+      if (!reply || before[follower] === undefined) continue;
+
+      reply.isRoutine = false;
+      reply.effects = [reply.effects, `then assumes that server ${follower} has the entries up to ${index}`].filter(Boolean).join("; ");
+    }
+  }
+}
+
 function entryAt(position, id, index) {
   return states[position]?.servers.get(id)?.log.find((entry) => entry.index === index);
 }
@@ -68,15 +92,17 @@ function isSameEntry(one, other) {
 function drawServers() {
   const { servers, network } = states[current];
   const all = [...servers.values()].sort((one, other) => one.id - other.id);
-  const known = new Set(all.flatMap((server) => server.log.map((entry) => entry.index)));
-  for (const server of all) if (server.snapshot) known.add(server.snapshot);
+  const correct = current === steps.length - 1 ? run.correct : null;
+  const drawn = correct ? [...all, correct] : all;
+  const known = new Set(drawn.flatMap((server) => server.log.map((entry) => entry.index)));
+  for (const server of drawn) if (server.snapshot) known.add(server.snapshot);
   const indexes = [...known].sort((one, other) => one - other).slice(-MAX_COLUMNS);
 
   const headings = indexes.map((index) => element("th", { className: columnClass(index) }, index));
   const corner = element("th", {}, indexes.length ? "log index" : "no log entries");
-  const body = all.map((server) => {
+  const body = drawn.map((server) => {
     const cells = indexes.map((index) => entryCell(server, index));
-    const className = classes({ active: steps[current].node === `server ${server.id}` });
+    const className = server === correct ? "correct" : classes({ active: steps[current].node === `server ${server.id}` });
     return element("tr", { className }, serverHeading(server, network), ...cells, element("td", {}));
   });
   byId("servers").replaceChildren(
@@ -89,8 +115,10 @@ function drawServers() {
   if (network.isUnreliable) faults.push("unreliable network");
   byId("network").textContent = faults.join(", ");
 
+  // An isolated leader can have the longest log, which says nothing about this event.
   const logs = byId("logs");
-  const focus = logs.querySelector(".changed") ?? logs.querySelector(".disputed");
+  const last = (selector) => [...logs.querySelectorAll(selector)].at(-1);
+  const focus = logs.querySelector(".changed") ?? logs.querySelector(".disputed") ?? last(".correct .entry") ?? last(".active .committed");
   logs.scrollLeft = focus ? focus.closest("td, th").offsetLeft - logs.clientWidth * 0.7 : logs.scrollWidth;
 }
 
@@ -102,7 +130,7 @@ function serverHeading(server, network) {
   const details = element("small", {}, `term ${server.term}`);
   if (server.votes.length) details.append(`, voted for ${server.votes.join(" and ")}`);
 
-  const heading = element("th", { scope: "row" }, element("b", {}, `S${server.id} `));
+  const heading = element("th", { scope: "row" }, element("b", {}, server === run.correct ? "correct: " : `S${server.id} `));
   heading.append(element("span", { className: `role ${server.role}` }, server.role), " ");
 
   const group = network.groups.findIndex((members) => members.includes(server.id));
@@ -112,18 +140,20 @@ function serverHeading(server, network) {
   }
 
   heading.append(details);
+  const assumed = Object.entries(server.assumed).map(([follower, index]) => `S${follower}:${index}`);
+  if (assumed.length) heading.append(element("small", { className: "assumed" }, `assumes ${assumed.join(" ")}`));
   return heading;
 }
 
 function entryCell(server, index) {
-  const entry = entryAt(current, server.id, index);
+  const entry = server.log.find((entry) => entry.index === index);
   if (index <= server.snapshot) {
     const title = `in the snapshot up to entry ${server.snapshot}`;
-    return element("td", { className: "compacted", title }, index === server.snapshot ? "snapshot" : "");
+    return element("td", { className: "compacted", title }, index === server.snapshot ? `snapshot, term ${server.snapshotTerm ?? "?"}` : "");
   }
   if (!entry) return element("td", { className: columnClass(index) });
 
-  const changed = !isSameEntry(entry, entryAt(current - 1, server.id, index));
+  const changed = server !== run.correct && !isSameEntry(entry, entryAt(current - 1, server.id, index));
   const button = element(
     "button",
     {
@@ -163,7 +193,19 @@ function goToOrigin(id, entry) {
 
 // The requests
 
-const barOffset = (ms) => BARS_LEFT + ms * PIXELS_PER_MS;
+/** The long intervals between two ends of red bars, each with the share of its time that is left out. */
+const shortenedGaps = (() => {
+  const ends = requests.filter((request) => request.isMarked).flatMap(({ sentMs, repliedMs }) => [sentMs, repliedMs ?? sentMs]);
+  ends.sort((one, other) => one - other);
+
+  const gaps = ends.slice(1).map((endMs, index) => ({ startMs: ends[index], lengthMs: endMs - ends[index] }));
+  return gaps.map((gap) => ({ ...gap, omitted: 1 - MAX_GAP_PIXELS / (gap.lengthMs * PIXELS_PER_MS) })).filter((gap) => gap.omitted > 0);
+})();
+
+function barOffset(ms) {
+  const omittedMs = ({ startMs, lengthMs, omitted }) => omitted * Math.min(Math.max(ms - startMs, 0), lengthMs);
+  return BARS_LEFT + shortenedGaps.reduce((shown, gap) => shown - omittedMs(gap), ms) * PIXELS_PER_MS;
+}
 
 function drawRequests() {
   const endMs = Math.max(steps.at(-1).ms, ...requests.map((request) => request.repliedMs ?? 0));
@@ -174,19 +216,23 @@ function drawRequests() {
     const style = { width: `${barOffset(endMs) + 40}px` };
     byId("bars").append(element("div", { style }, element("b", {}, `client ${client}`), ...bars, element("i", { className: "now" })));
   }
+  byId("shortened").hidden = !shortenedGaps.length;
   byId("conflict").hidden = !requests.some((request) => request.isMarked);
 }
 
 function bar(request, endMs) {
   const { label, sentMs, repliedMs, isMarked } = request;
   const lastMs = repliedMs ?? endMs;
+  const width = barOffset(lastMs) - barOffset(sentMs);
+  const isInGap = shortenedGaps.some(({ startMs, lengthMs }) => startMs < lastMs && lastMs < startMs + lengthMs);
+  const isSqueezed = !isMarked && isInGap && width < LABEL_PIXELS;
 
   return element(
     "button",
     {
-      className: classes({ bar: true, pending: repliedMs === null, marked: isMarked }),
+      className: classes({ bar: true, pending: repliedMs === null, marked: isMarked, squeezed: isSqueezed }),
       title: `${label}; sent at ${sentMs} ms, ${repliedMs === null ? "no reply" : `reply at ${repliedMs} ms`}`,
-      style: { left: `${barOffset(sentMs)}px`, width: `${(lastMs - sentMs) * PIXELS_PER_MS}px` },
+      style: { left: `${barOffset(sentMs)}px`, width: `${width}px` },
       tabIndex: isMarked ? 0 : -1,
       onclick: () => goTo(request.step && steps.findIndex((step) => step.id === request.step)),
     },
@@ -337,6 +383,7 @@ function start() {
   byId("requests-section").hidden = !requests.length;
   byId("only").append(...nodes.map((node) => element("option", {}, node)));
 
+  explainReplies();
   drawRequests();
   listen();
   goTo(run.failure ? (marked.at(-1) ?? steps.length - 1) : 0);

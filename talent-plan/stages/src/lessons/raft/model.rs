@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use super::answer::{Outgoing, Role};
 use super::script::{HEARTBEAT_MS, Script, Vote, acknowledgement, last_index, vote};
 use super::{Lab, rules};
-use crate::{StageResult, Trial};
+use crate::{StageResult, Trial, viewer};
 
 /// The id of the learner's server.
 pub(super) const OWN_ID: u64 = 1;
@@ -156,6 +156,28 @@ impl<'a> Model<'a> {
             lines.push(format!("matchIndex {:?}", self.match_index));
         }
         lines
+    }
+
+    /// Returns the state for the viewer.
+    pub(super) fn state(&self) -> viewer::Server {
+        let entries = self.log.0.range(self.snapshot + 1..);
+        let entries = entries.map(|(&index, entry)| viewer::Entry {
+            index,
+            term: Some(entry.term),
+            command: Some(entry.command.to_string()),
+        });
+
+        viewer::Server {
+            id: OWN_ID,
+            role: self.role.to_string(),
+            term: self.term,
+            votes: Vec::from_iter(self.voted_for),
+            snapshot: self.snapshot,
+            snapshot_term: self.log.term(self.snapshot),
+            committed: self.commit_index,
+            log: entries.collect(),
+            assumed: BTreeMap::new(),
+        }
     }
 
     pub(super) fn restart(&mut self) -> StageResult<()> {

@@ -28,8 +28,11 @@ struct Server {
     /// The candidates that it has voted for in each term, also before a crash.
     votes: BTreeMap<u64, Vec<u64>>,
     snapshot: u64,
+    snapshot_term: Option<u64>,
     committed: u64,
     log: BTreeMap<u64, Entry>,
+    /// The `prevLogIndex` that it has last sent to each follower, as the leader of this term.
+    assumed: BTreeMap<u64, u64>,
     /// The contradictions that the latest answer has revealed, in words.
     surprises: Vec<String>,
 }
@@ -39,6 +42,7 @@ impl Observed {
     pub(super) fn crash(&mut self, id: u64) {
         let server = self.servers.entry(id).or_default();
         server.role = None;
+        server.assumed.clear();
         server.committed = server.snapshot;
     }
 
@@ -49,7 +53,11 @@ impl Observed {
 
         server.role = Some(answer.role);
         server.term = answer.term;
-        before != (server.role, server.term)
+        let has_changed = before != (server.role, server.term);
+        if has_changed {
+            server.assumed.clear();
+        }
+        has_changed
     }
 
     /// Records what server `id` reveals by its `answer` to `event`. Returns, in words, where this
@@ -72,14 +80,19 @@ impl Observed {
             match message["type"].as_str().unwrap_or_default() {
                 "RequestVote" => server.request_vote(id, message),
                 "RequestVoteReply" if message["voteGranted"] == true => server.vote(sent.to),
-                "AppendEntries" => server.send_entries(message),
-                "InstallSnapshot" => server.compact(number(message, "lastIncludedIndex")),
+                "AppendEntries" => server.send_entries(sent.to, message),
+                "InstallSnapshot" => {
+                    server.compact(number(message, "lastIncludedIndex"));
+                    server.learn_snapshot_term(message);
+                }
                 "AppendEntriesReply" if event["from"] == sent.to => {
                     server.reply(&event["message"], message);
                 }
                 _ => {}
             }
         }
+
+        server.learn_snapshot_term(&event["message"]);
 
         for applied in &answer.apply {
             let command = without_padding(&applied.command.to_string());
@@ -98,8 +111,10 @@ impl Observed {
             term: server.term,
             votes: server.votes.get(&server.term).cloned().unwrap_or_default(),
             snapshot: server.snapshot,
+            snapshot_term: server.snapshot_term,
             committed: server.committed,
             log: server.log.values().cloned().collect(),
+            assumed: server.assumed.clone(),
         })
     }
 }
@@ -123,8 +138,9 @@ impl Server {
     }
 
     /// A leader has the entries that it sends, and the one before them.
-    fn send_entries(&mut self, message: &Value) {
+    fn send_entries(&mut self, follower: u64, message: &Value) {
         let previous = number(message, "prevLogIndex");
+        self.assumed.insert(follower, previous);
         self.reveal(entry_without_command(previous, &message["prevLogTerm"]));
         entries(message).for_each(|entry| self.reveal(entry));
 
@@ -190,8 +206,18 @@ impl Server {
         }
     }
 
+    /// Takes the term from an `InstallSnapshot` that ends where the server's snapshot ends.
+    fn learn_snapshot_term(&mut self, message: &Value) {
+        if message["type"] == "InstallSnapshot" && message["lastIncludedIndex"] == self.snapshot {
+            self.snapshot_term = message["lastIncludedTerm"].as_u64();
+        }
+    }
+
     fn compact(&mut self, index: u64) {
-        self.snapshot = self.snapshot.max(index);
+        if index > self.snapshot {
+            self.snapshot = index;
+            self.snapshot_term = self.log.get(&index).and_then(|entry| entry.term);
+        }
         self.committed = self.committed.max(index);
         self.log.retain(|&other, _| other > index);
     }
@@ -217,6 +243,9 @@ impl Server {
     /// Records that the log has `entry`, of which a part may be unknown.
     fn reveal(&mut self, entry: Entry) {
         let index = entry.index;
+        if index == self.snapshot {
+            self.snapshot_term = entry.term.or(self.snapshot_term);
+        }
         if index <= self.snapshot {
             return;
         }

@@ -13,7 +13,7 @@ use super::Lab;
 use super::answer::Role;
 use super::model::{Entry, Log, Model, OWN_ID, number, state};
 use super::script::{ELECTION_MS, HEARTBEAT_MS, Vote, acknowledgement, last_index, refusal, vote};
-use crate::{StageResult, Stop, Trial};
+use crate::{Failure, StageResult, Stop, Trial};
 
 /// The sizes of the cluster, one for each seed.
 const SIZES: [u64; 4] = [3, 4, 5, 6];
@@ -23,21 +23,73 @@ const CRASH_INTERVAL: u64 = 50;
 /// Each third run begins with this term, and in lab 2D with this index. Both soon outgrow 32 bits.
 const LARGE: u64 = (1 << 32) - 20;
 
+/// After a failure, the stage looks for a shorter one in this many further runs of at most this
+/// many steps.
+const SHORT_RUNS: u64 = 150;
+const SHORT_STEPS: usize = 80;
+
 pub(super) fn run(trial: &Trial, lab: Lab) -> StageResult {
-    let seeds = trial.seeds(SIZES.len() as u64);
-    for (seed, servers) in seeds.zip(SIZES.into_iter().cycle()) {
-        let mut peers = Peers::new(Model::start(trial, lab, servers)?, seed);
-        let mut result = peers.play(seed.is_multiple_of(3));
-        if let Err(Stop::Failed(failure)) = &mut result {
-            let title = format!("Seed {seed}, {servers} servers. The correct state is now:");
-            failure.timeline.push(title);
-            for line in peers.model.describe() {
-                failure.timeline.push(format!("  {line}"));
-            }
+    for seed in trial.seeds(SIZES.len() as u64) {
+        if let Some(failed) = play(trial, lab, seed, STEPS)? {
+            return Err(Stop::Failed(shortest(trial, lab, failed)?.failure));
         }
-        result?;
     }
     Ok(None)
+}
+
+struct FailedRun {
+    /// The number of steps, including the one that failed.
+    steps: usize,
+    failure: Box<Failure>,
+}
+
+/// Plays a run of up to `steps` steps. Returns `None` if the server passes.
+fn play(trial: &Trial, lab: Lab, seed: u64, steps: usize) -> StageResult<Option<FailedRun>> {
+    let servers = SIZES[(seed as usize - 1) % SIZES.len()];
+    let mut peers = Peers::new(Model::start(trial, lab, servers)?, seed);
+    let mut failure = match peers.play(seed.is_multiple_of(3), steps) {
+        Err(Stop::Failed(failure)) => failure,
+        other => return other.map(|()| None),
+    };
+
+    let title = format!("Seed {seed}, {servers} servers. The correct state is now:");
+    failure.timeline.push(title);
+    for line in peers.model.describe() {
+        failure.timeline.push(format!("  {line}"));
+    }
+
+    let mut run = peers.model.server.run();
+    run.correct = Some(peers.model.state());
+    run.write(&failure, &trial.directory)?;
+
+    let steps = peers.steps;
+    Ok(Some(FailedRun { steps, failure }))
+}
+
+/// Returns the shortest failure among `first` and those of further seeds.
+fn shortest(trial: &Trial, lab: Lab, first: FailedRun) -> StageResult<FailedRun> {
+    // Each run replaces the files to which a failure refers.
+    let directory = tempfile::tempdir_in(&trial.directory)?;
+    let scratch = Trial {
+        program: trial.program.clone(),
+        directory: directory.path().to_owned(),
+        seeds: None,
+    };
+
+    let mut best = None;
+    let mut steps = first.steps.min(SHORT_STEPS);
+    for seed in 1..=SHORT_RUNS {
+        let Some(fewer) = steps.checked_sub(1) else {
+            break;
+        };
+        if let Some(failed) = play(&scratch, lab, seed, fewer)? {
+            best = Some(seed);
+            steps = failed.steps;
+        }
+    }
+
+    let repeated = best.map(|seed| play(trial, lab, seed, steps)).transpose()?;
+    Ok(repeated.flatten().unwrap_or(first))
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -93,6 +145,8 @@ struct Peers<'a> {
     sent: Vec<(u64, Value)>,
     /// The number of commands so far.
     commands: u64,
+    /// The number of steps that have begun.
+    steps: usize,
 }
 
 struct Leader {
@@ -115,10 +169,11 @@ impl<'a> Peers<'a> {
             committed: Log::after(0, 0),
             sent: Vec::new(),
             commands: 0,
+            steps: 0,
         }
     }
 
-    fn play(&mut self, has_large_numbers: bool) -> StageResult<()> {
+    fn play(&mut self, has_large_numbers: bool, steps: usize) -> StageResult<()> {
         if has_large_numbers {
             self.leader.term = LARGE;
             self.led_term = LARGE;
@@ -131,7 +186,8 @@ impl<'a> Peers<'a> {
         }
 
         let mut counts = HashMap::new();
-        for _ in 0..STEPS {
+        while self.steps < steps {
+            self.steps += 1;
             let role = self.model.role;
             let choices = Step::choices(self.model.lab, role);
             let step = self.random.pick(&choices).unwrap_or(Step::Wait);

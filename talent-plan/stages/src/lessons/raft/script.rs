@@ -8,7 +8,7 @@ use super::answer::{self, Answer, Disk, Outgoing, Role, without_padding};
 use super::cluster::Source;
 use super::rules;
 use super::timeline::Timeline;
-use crate::viewer::Step;
+use crate::viewer::{Run, Step};
 use crate::{Failure, JsonLines, Rule, StageResult, Stop, Trial};
 
 /// The number of events, each with its answer, that a failure shows.
@@ -168,6 +168,12 @@ impl<'a> Script<'a> {
         Ok(found.map(|sent| sent.message.clone()))
     }
 
+    /// Returns the events so far for the viewer, with the latest one marked.
+    pub(super) fn run(&self) -> Run {
+        let title = "Raft: one server, whose peers the stage plays".to_owned();
+        self.timeline.run(title, &[self.latest])
+    }
+
     pub(super) fn expect(
         &self,
         holds: bool,
@@ -179,8 +185,7 @@ impl<'a> Script<'a> {
             return Ok(());
         }
 
-        let title = "Raft: one server, whose peers the stage plays".to_owned();
-        let run = self.timeline.run(title, &[self.latest]);
+        let run = self.run();
 
         let lines = |step: &Step| match &step.exchange {
             Some([event, answer]) => vec![format!("> {event:.400}"), format!("< {answer:.400}")],
