@@ -3,12 +3,15 @@
 use std::fmt;
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom};
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::net::sockopt::set_socket_send_buffer_size;
 use rustix::process::{
     Pid, PidfdFlags, Resource, Rlimit, Signal, kill_process, pidfd_open, prlimit,
 };
@@ -295,6 +298,25 @@ impl Process {
         })
     }
 
+    /// Runs `command` until it begins to print, and returns the peak resident memory of its
+    /// processes up to then, in bytes. It must print much more than 8 KiB, so that it is still
+    /// waiting to write when its memory is read.
+    pub(crate) fn peak_memory_at_output(command: &mut Command, limit: Duration) -> io::Result<u64> {
+        let (output, writer) = UnixStream::pair()?;
+        set_socket_send_buffer_size(&writer, 4096)?;
+        command.stdout(OwnedFd::from(writer));
+        command.stdin(Stdio::null()).stderr(Stdio::null());
+        let process = Self::start(command)?;
+
+        let limit = Timespec::try_from(limit).map_err(io::Error::other)?;
+        poll(&mut [PollFd::new(&output, PollFlags::IN)], Some(&limit))?;
+
+        let processes = with_descendants(Pid::from_child(&process.child));
+        let peaks = processes.into_iter().filter_map(peak_memory);
+        let total = peaks.reduce(|sum, peak| sum + peak);
+        total.ok_or_else(|| io::Error::other("the program ended before its memory was measured"))
+    }
+
     /// Waits until the process ends, but not longer than `limit`.
     pub fn wait(&mut self, limit: Duration) -> io::Result<Status> {
         if self.child.try_wait()?.is_none() {
@@ -330,6 +352,14 @@ impl Drop for Process {
 fn all_processes() -> impl Iterator<Item = Pid> {
     let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
     entries.filter_map(|entry| Pid::from_raw(entry.file_name().to_str()?.parse().ok()?))
+}
+
+/// Returns the peak resident memory of a running process, in bytes. See proc_pid_status(5).
+fn peak_memory(process: Pid) -> Option<u64> {
+    let status = fs::read_to_string(format!("/proc/{process}/status")).ok()?;
+    let (_, rest) = status.split_once("VmHWM:")?;
+    let kib: u64 = rest.split_whitespace().next()?.parse().ok()?;
+    Some(kib * 1024)
 }
 
 /// Returns `root` and all its descendants, parents first.

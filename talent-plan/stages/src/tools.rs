@@ -20,7 +20,7 @@ const TOOLS: &[(&str, &str)] = &[
     ("strace", "`sudo apt install strace`"),
     (
         "zk-prove",
-        "`cargo install --path zk-projects/zk-prove --features noir --locked --debug` in a clone of keyproof",
+        "`cargo xtask install` in a clone of keyproof, and then the line that it prints",
     ),
 ];
 

@@ -1,4 +1,7 @@
-"""Milestone 2: a log-structured store. Each line of the log is one record: a checksum, a space, and [key, value] as JSON."""
+"""Milestone 2: a log-structured store. Each line of the log is one record: a checksum, a space, and [key, value] as JSON.
+
+Values stay in the log, and memory holds only the locations of their records.
+"""
 import fcntl
 import json
 import os
@@ -22,9 +25,9 @@ def decode(record):
     return json.loads(text)
 
 
-def append(file, data):
-    """Appends data to a file, and waits until it is on the disk."""
-    file.write(data)
+def append(file, records):
+    """Appends records to a file, and waits until they are on the disk."""
+    file.writelines(records)
     file.flush()
     os.fsync(file.fileno())
 
@@ -34,57 +37,65 @@ class Store:
         """Opens the store in the current directory. Waits while another process has it open."""
         self.directory = os.open(".", os.O_RDONLY)
         fcntl.flock(self.directory, fcntl.LOCK_EX)
-        self.values = {}
-        self.garbage = 0
         self.log = open(LOG, "a+b")
         os.fsync(self.directory)  # The name of a new file is part of the directory.
         self.recover()
 
     def recover(self):
-        """Reads the log. Removes an incomplete last record: its write was interrupted, and was never confirmed."""
+        """Builds the keydir from the log. Removes an incomplete last record: its write was interrupted, and was never confirmed."""
+        self.keydir = {}  # the offset and the length of each key's newest record
+        self.length = 0
+        self.garbage = 0
         self.log.seek(0)
-        length = 0
-        for record in self.log.readlines():
+        for record in self.log:
             if not record.endswith(b"\n"):
-                self.log.truncate(length)
+                self.log.truncate(self.length)
                 break
-            self.apply(*decode(record))
-            length += len(record)
+            self.apply(*decode(record), len(record))
 
-    def apply(self, key, value):
-        """Changes the values in memory, and counts the bytes of the log that are no longer needed."""
-        if key in self.values:
-            self.garbage += len(key) + len(self.values.pop(key)) + 20
+    def apply(self, key, value, length):
+        """Updates the keydir with the next record of the log, and counts the bytes that are no longer needed."""
+        if key in self.keydir:
+            _, old_length = self.keydir.pop(key)
+            self.garbage += old_length
         if value is not None:
-            self.values[key] = value
+            self.keydir[key] = (self.length, length)
+        self.length += length
 
     def get(self, key):
         """Returns the value, or None if the key is missing."""
-        return self.values.get(key)
+        if key not in self.keydir:
+            return None
+        offset, length = self.keydir[key]
+        self.log.seek(offset)
+        _, value = decode(self.log.read(length))
+        return value
 
     def set(self, key, value):
         self.write([(key, value)])
 
     def remove(self, key):
         """Removes the key. Returns whether it existed."""
-        if key not in self.values:
+        if key not in self.keydir:
             return False
         self.write([(key, None)])
         return True
 
     def write(self, changes):
         """Stores a list of (key, value). Returns when they are on the disk."""
-        append(self.log, b"".join(encode(key, value) for key, value in changes))
-        for key, value in changes:
-            self.apply(key, value)
+        records = [encode(key, value) for key, value in changes]
+        append(self.log, records)
+        for (key, value), record in zip(changes, records):
+            self.apply(key, value, len(record))
         if self.garbage > GARBAGE_LIMIT:
             self.compact()
 
     def compact(self):
         """Writes the current values to a new file, which then replaces the log in one step."""
         with open(NEW_LOG, "wb") as new_log:
-            append(new_log, b"".join(encode(key, value) for key, value in self.values.items()))
+            append(new_log, (encode(key, self.get(key)) for key in self.keydir))
         os.replace(NEW_LOG, LOG)
         os.fsync(self.directory)
+        # Every record has moved, so the file and the keydir change together.
         self.log = open(LOG, "a+b")
-        self.garbage = 0
+        self.recover()

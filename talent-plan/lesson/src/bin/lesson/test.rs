@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use lesson::project::{DONE, NO_LANGUAGE, Project};
 use lesson::run::{self, Report};
-use lesson::{Error, Lesson, Program, Series, Stage, course, lessons};
+use lesson::{Error, Hint, Lesson, Program, Series, Stage, course, lessons};
 
 use crate::hint;
 
@@ -60,7 +60,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
             .lesson
             .map_or_else(Project::current, Project::of_lesson)?
             .lock()?;
-        Ok((project.build()?, project))
+        Ok((build_with_hint(&project)?, project))
     };
     let test = |(program, project)| test_project(arguments, project, &program);
     if !arguments.watch {
@@ -87,6 +87,23 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
         while sources(&directory) == after {
             std::thread::sleep(Duration::from_millis(200));
         }
+    }
+}
+
+const CIRCOM_ERRORS: Hint = Hint {
+    question: "Does the compiler report T3001 (non quadratic constraint) or T2005 (constraints depending on a condition)? A constraint has the form A * B + C = 0, and is fixed before any signal has a value. Which part of your line breaks this?",
+    idea: "T3001: a constraint may contain only one product of signals. Give each further product a signal of its own: `signal square <== x * x; y <== square * x;`.\nT2005: `if` and `for` run at compile time, so their conditions cannot depend on a signal. Choose with arithmetic instead: for a bit `c`, `out <== c * (a - b) + b;` is `a` if `c` is 1, and otherwise `b`.",
+    solution: ("password/circom/circuit.circom", "template "),
+};
+
+/// Builds the program. If a Circom circuit does not compile, saves a hint for the usual errors.
+fn build_with_hint(project: &Project) -> Result<Program, Error> {
+    match project.build() {
+        Err(error) if project.language == "circom" => {
+            hint::save(project, Some((CIRCOM_ERRORS, "the Circom compiler".into())))?;
+            Err(format!("{error}\nFor the errors T3001 and T2005, run `lesson hint`.").into())
+        }
+        result => result,
     }
 }
 

@@ -155,7 +155,7 @@ impl Check {
     }
 
     fn enforces(&mut self, rule: &'static Rule) -> StageResult<()> {
-        self.accepts(&self.statement.ordinary(), rule)?;
+        self.accepts_ordinary(rule)?;
         for example in self.statement.cases(rule.honest) {
             self.accepts(&example, rule)?;
         }
@@ -192,6 +192,23 @@ impl Check {
 
         all.retain(|example| rules.iter().any(|rule| example.broken.contains(rule)));
         all
+    }
+
+    /// Checks the example that comes before all others. A wrong constraint for any rule rejects it,
+    /// even for a rule of a later stage.
+    fn accepts_ordinary(&mut self, rule: &Rule) -> StageResult<()> {
+        let example = self.statement.ordinary();
+        let mut result = self.accepts(&example, rule).map(drop);
+
+        if let Err(Stop::Failed(failure)) = &mut result
+            && example.rules.len() > 1
+        {
+            failure.why = "each constraint must hold for an honest user, also those of later stages. Compare the one that failed with its rule:".to_owned();
+            for rule in &example.rules {
+                failure.why += &format!("\n- {}", rule.formula);
+            }
+        }
+        result
     }
 
     fn accepts(&mut self, example: &Example, rule: &Rule) -> StageResult<Witness> {

@@ -19,7 +19,7 @@ need_tools() {
     for tool in "$@"; do
         case $tool in
             node) remedy="install Node.js" ;;
-            zk-prove) remedy="run 'cargo install --path zk-projects/zk-prove --features noir --locked --debug' in a clone of keyproof" ;;
+            zk-prove) remedy="run 'cargo xtask install' in a clone of keyproof, and then the line that it prints" ;;
             *) remedy="run 'npm install' in $top" ;;
         esac
         command -v "$tool" >/dev/null || fail "$tool is not installed; $remedy"

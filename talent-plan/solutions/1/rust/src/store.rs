@@ -1,5 +1,5 @@
-//! Milestone 1: a store in memory. The signatures are already those of milestone 2, where the store
-//! has a directory, and can fail.
+//! Milestone 1: a store in memory. `open`, `set` and `remove` already have the signatures of
+//! milestone 2, where the store has a directory, and can fail.
 
 use std::collections::HashMap;
 use std::io;

@@ -1,28 +1,37 @@
 //! Milestone 2: a log-structured store.
 //!
 //! Each line of the log is one record: a checksum and the changes of one write, separated by tabs.
-//! A change is `key=value`, or only `key` for a removal.
+//! A change is `key=value`, or only `key` for a removal. Values stay in the log, and memory holds
+//! only their locations.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs::{self, File};
-use std::io::{self, Read, Write};
+use std::io::{self, BufRead, BufReader, Write};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 const LOG: &str = "log";
 const NEW_LOG: &str = "log.new";
 /// The bytes of garbage above which the log is compacted.
 const GARBAGE_LIMIT: usize = 1_000_000;
-/// An estimate of the bytes that a record needs besides its key and its value.
-const RECORD_OVERHEAD: usize = 20;
+/// The length of a record's checksum, with the tab after it.
+const CHECKSUM_LENGTH: usize = 9;
 
 /// Keys and their new values. `None` means that the key is removed.
 pub type Changes = BTreeMap<String, Option<String>>;
+
+/// The bytes of the log that contain one change.
+struct Location {
+    offset: u64,
+    length: usize,
+}
 
 pub struct Store {
     path: PathBuf,
     directory: File,
     log: File,
-    values: HashMap<String, String>,
+    /// The location of each key's newest value.
+    keydir: HashMap<String, Location>,
     /// An estimate of the bytes of the log that are no longer needed.
     garbage: usize,
 }
@@ -38,7 +47,7 @@ impl Store {
             log: open_log(&path)?,
             path,
             directory,
-            values: HashMap::new(),
+            keydir: HashMap::new(),
             garbage: 0,
         };
 
@@ -48,41 +57,57 @@ impl Store {
         Ok(store)
     }
 
-    /// Reads the log. Removes an incomplete last record: its write was interrupted, and was never
-    /// confirmed.
+    /// Builds the keydir from the log, one record at a time. Removes an incomplete last record: its
+    /// write was interrupted, and was never confirmed.
     fn recover(&mut self) -> io::Result<()> {
-        let mut bytes = Vec::new();
-        self.log.read_to_end(&mut bytes)?;
+        self.keydir.clear();
+        self.garbage = 0;
 
-        let mut length = 0;
-        for record in bytes.split_inclusive(|byte| *byte == b'\n') {
-            let Some(line) = record.strip_suffix(b"\n") else {
-                return self.log.set_len(length as u64);
-            };
-            let changes = decode(line).ok_or_else(|| io::Error::other("the log is damaged"))?;
-            self.apply(changes);
-            length += record.len();
+        let mut reader = BufReader::new(File::open(self.path.join(LOG))?);
+        let mut record = Vec::new();
+        let mut offset = 0;
+        while reader.read_until(b'\n', &mut record)? > 0 {
+            if !record.ends_with(b"\n") {
+                return self.log.set_len(offset);
+            }
+            self.apply(&record, offset)?;
+            offset += record.len() as u64;
+            record.clear();
         }
         Ok(())
     }
 
-    fn apply(&mut self, changes: Changes) {
-        for (key, value) in changes {
-            if let Some(old) = self.values.remove(&key) {
-                self.garbage += key.len() + old.len() + RECORD_OVERHEAD;
-            }
-            if let Some(value) = value {
-                self.values.insert(key, value);
-            }
+    /// Updates the keydir with a record that begins at `offset` in the log.
+    fn apply(&mut self, record: &[u8], offset: u64) -> io::Result<()> {
+        let mut offset = offset + CHECKSUM_LENGTH as u64;
+        for change in decode(record).ok_or_else(damaged)?.split_inclusive('\t') {
+            let length = change.len();
+            let (key, value) = split_change(change);
+            let key = unescape(key);
+
+            let old = match value {
+                Some(_) => self.keydir.insert(key, Location { offset, length }),
+                None => self.keydir.remove(&key),
+            };
+            self.garbage += old.map_or(0, |old| CHECKSUM_LENGTH + old.length);
+            offset += length as u64;
         }
+        Ok(())
     }
 
-    pub fn get(&self, key: &str) -> Option<&str> {
-        self.values.get(key).map(String::as_str)
+    pub fn get(&self, key: &str) -> io::Result<Option<String>> {
+        let Some(location) = self.keydir.get(key) else {
+            return Ok(None);
+        };
+
+        let mut bytes = vec![0; location.length];
+        self.log.read_exact_at(&mut bytes, location.offset)?;
+        let (_, value) = split_change(str::from_utf8(&bytes).map_err(|_| damaged())?);
+        Ok(value.map(unescape))
     }
 
     pub fn keys(&self) -> impl Iterator<Item = &String> {
-        self.values.keys()
+        self.keydir.keys()
     }
 
     pub fn set(&mut self, key: &str, value: &str) -> io::Result<()> {
@@ -91,7 +116,7 @@ impl Store {
 
     /// Removes the key. Returns whether it existed.
     pub fn remove(&mut self, key: &str) -> io::Result<bool> {
-        let exists = self.values.contains_key(key);
+        let exists = self.keydir.contains_key(key);
         if exists {
             self.write(Changes::from([(key.into(), None)]))?;
         }
@@ -101,8 +126,10 @@ impl Store {
     /// Stores the changes in one record, so that a crash leaves all of them or none. Returns when
     /// they are on the disk.
     pub fn write(&mut self, changes: Changes) -> io::Result<()> {
-        append(&mut self.log, &encode(&changes))?;
-        self.apply(changes);
+        let record = encode(&changes);
+        let offset = self.log.metadata()?.len();
+        append(&mut self.log, &record)?;
+        self.apply(record.as_bytes(), offset)?;
 
         if self.garbage > GARBAGE_LIMIT {
             self.compact()?;
@@ -112,19 +139,19 @@ impl Store {
 
     /// Writes the current values to a new file, which then replaces the log in one step.
     fn compact(&mut self) -> io::Result<()> {
-        let mut records = String::new();
-        for (key, value) in &self.values {
-            records += &encode(&Changes::from([(key.clone(), Some(value.clone()))]));
+        let mut new_log = File::create(self.path.join(NEW_LOG))?;
+        for key in self.keys() {
+            let record = encode(&Changes::from([(key.clone(), self.get(key)?)]));
+            new_log.write_all(record.as_bytes())?;
         }
-        let new_log = self.path.join(NEW_LOG);
-        append(&mut File::create(&new_log)?, &records)?;
+        new_log.sync_data()?;
 
-        fs::rename(new_log, self.path.join(LOG))?;
+        fs::rename(self.path.join(NEW_LOG), self.path.join(LOG))?;
         self.directory.sync_all()?;
 
+        // Every value has moved, so the file and the keydir change together.
         self.log = open_log(&self.path)?;
-        self.garbage = 0;
-        Ok(())
+        self.recover()
     }
 }
 
@@ -136,20 +163,13 @@ fn open_log(directory: &Path) -> io::Result<File> {
         .open(directory.join(LOG))
 }
 
-/// Appends records to a file, and waits until they are on the disk.
-fn append(file: &mut File, records: &str) -> io::Result<()> {
-    file.write_all(records.as_bytes())?;
+/// Appends a record to a file, and waits until it is on the disk.
+fn append(file: &mut File, record: &str) -> io::Result<()> {
+    file.write_all(record.as_bytes())?;
     file.sync_data()
 }
 
 fn encode(changes: &Changes) -> String {
-    let escape = |text: &str| {
-        text.replace('%', "%p")
-            .replace('=', "%e")
-            .replace('\t', "%t")
-            .replace('\n', "%n")
-    };
-
     let mut text = String::new();
     for (key, value) in changes {
         text += &match value {
@@ -160,26 +180,38 @@ fn encode(changes: &Changes) -> String {
     format!("{:08x}\t{text}\n", checksum(&text))
 }
 
-/// Returns `None` if the line is damaged.
-fn decode(line: &[u8]) -> Option<Changes> {
-    let unescape = |text: &str| {
-        text.replace("%n", "\n")
-            .replace("%t", "\t")
-            .replace("%e", "=")
-            .replace("%p", "%")
-    };
+/// Returns the changes of a record, each with a tab at its end. Returns `None` if it is damaged.
+fn decode(record: &[u8]) -> Option<&str> {
+    let line = str::from_utf8(record).ok()?.strip_suffix('\n')?;
+    let (stored, text) = line.split_once('\t')?;
+    (stored == format!("{:08x}", checksum(text))).then_some(text)
+}
 
-    let (stored, text) = str::from_utf8(line).ok()?.split_once('\t')?;
-    if stored != format!("{:08x}", checksum(text)) {
-        return None;
+/// Returns the key and the value of a change, which are still escaped.
+fn split_change(change: &str) -> (&str, Option<&str>) {
+    let change = change.trim_end_matches('\t');
+    match change.split_once('=') {
+        Some((key, value)) => (key, Some(value)),
+        None => (change, None),
     }
+}
 
-    let mut changes = Changes::new();
-    for change in text.split_terminator('\t') {
-        let mut parts = change.split('=').map(unescape);
-        changes.insert(parts.next()?, parts.next());
-    }
-    Some(changes)
+fn escape(text: &str) -> String {
+    text.replace('%', "%p")
+        .replace('=', "%e")
+        .replace('\t', "%t")
+        .replace('\n', "%n")
+}
+
+fn unescape(text: &str) -> String {
+    text.replace("%n", "\n")
+        .replace("%t", "\t")
+        .replace("%e", "=")
+        .replace("%p", "%")
+}
+
+fn damaged() -> io::Error {
+    io::Error::other("the log is damaged")
 }
 
 /// Returns the FNV-1a hash. It changes whenever one byte changes.

@@ -14,7 +14,7 @@ pub fn execute(store: &mut Store, request: &[String]) -> io::Result<String> {
             store.set(key, value)?;
             "+OK\r\n".into()
         }
-        (Some("GET"), [_, key]) => bulk(store.get(key)),
+        (Some("GET"), [_, key]) => bulk(store.get(key)?.as_deref()),
         (Some("DEL"), [_, key]) => format!(":{}\r\n", u8::from(store.remove(key)?)),
         _ => "-ERR unknown command or wrong number of arguments\r\n".into(),
     })

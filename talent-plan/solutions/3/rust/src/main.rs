@@ -15,7 +15,10 @@ fn main() -> io::Result<ExitCode> {
     match arguments[..] {
         ["-V"] => println!("kvs {}", env!("CARGO_PKG_VERSION")),
         ["set", key, value] => Store::open(".")?.set(key, value)?,
-        ["get", key] => println!("{}", Store::open(".")?.get(key).unwrap_or("Key not found")),
+        ["get", key] => {
+            let value = Store::open(".")?.get(key)?;
+            println!("{}", value.as_deref().unwrap_or("Key not found"));
+        }
         ["rm", key] => {
             if !Store::open(".")?.remove(key)? {
                 println!("Key not found");

@@ -35,9 +35,10 @@ pub fn run(mut store: Store, address: &str) -> io::Result<()> {
 /// Executes the requests, stores their changes with one sync, and only then releases their replies.
 fn commit(store: &mut Store, jobs: impl Iterator<Item = Job>) -> io::Result<()> {
     let mut batch = Batch::new(store);
-    let replies: Vec<_> = jobs
-        .map(|(request, client)| (batch.execute(&request), client))
-        .collect();
+    let mut replies = Vec::new();
+    for (request, client) in jobs {
+        replies.push((batch.execute(&request)?, client));
+    }
 
     if batch.has_changes() {
         batch.write()?;

@@ -18,7 +18,7 @@ pub trait Engine {
 
 impl Engine for Store {
     fn get(&mut self, key: &str) -> io::Result<Option<String>> {
-        Ok(Store::get(self, key).map(String::from))
+        Store::get(self, key)
     }
 
     fn keys(&self) -> Vec<String> {

@@ -33,7 +33,7 @@ pub(super) const WRONG_ARGUMENTS: Hint = Hint {
 
 pub(super) const LOG: Hint = Hint {
     question: "The process of `set` has ended before `get` starts. Where can the value be in the meantime?",
-    idea: "Let `set` append one record with the key and the value to a file. When the program starts, read all records of this file into a map.",
+    idea: "Let `set` append one record with the key and the value to a file. When the program starts, read all records of this file into a map. The last stage will replace the values in this map by their offsets.",
     solution: ("2/rust/src/store.rs", "fn write("),
 };
 
@@ -44,8 +44,8 @@ pub(super) const DIRECTORY: Hint = Hint {
 };
 
 pub(super) const NEWEST: Hint = Hint {
-    question: "The file contains several records. Which of them answers `get`?",
-    idea: "Append to the file, and do not replace it. Read all records in order, and let each one replace the earlier value of its key. Compare whole keys.",
+    question: "Where in the file does a new record go? If a key has several records, which of them answers `get`?",
+    idea: "Open the file in append mode: otherwise each process writes at offset 0, over the earlier records. Read all records in order, and let each one replace the earlier value of its key. Compare whole keys.",
     solution: ("2/rust/src/store.rs", "fn apply("),
 };
 
@@ -107,4 +107,10 @@ pub(super) const CHECKSUM: Hint = Hint {
     question: "How can your program tell a record that it wrote from a record with one changed bit?",
     idea: "Store a checksum with each record. If it is wrong, exit with an error. Only an incomplete record at the very end comes from a crash. If your records begin with a length, give the length its own checksum: a damaged length looks like an incomplete record.",
     solution: ("2/rust/src/store.rs", "fn decode("),
+};
+
+pub(super) const KEYDIR: Hint = Hint {
+    question: "What does your map store for each key? How much of the log do you hold at once while you replay it?",
+    idea: "Replay the log one record at a time, and count the bytes that you have read. Map each key to the offset and the length of its newest record, and read that range of the file in `get`. A compaction moves the records, so it needs new offsets.",
+    solution: ("2/rust/src/store.rs", "fn recover("),
 };

@@ -6,6 +6,8 @@ mod disk;
 mod hints;
 mod store;
 
+use std::ops::RangeInclusive;
+
 use self::store::{Reply, Store, size};
 use crate::{Lesson, Stage, StageResult, Status, Trial};
 
@@ -103,6 +105,11 @@ pub(super) const LESSONS: &[Lesson] = &[
                 name: "flipped-bit",
                 title: "the disk changes one bit",
                 run: flipped_bit,
+            },
+            Stage {
+                name: "keydir",
+                title: "values stay on disk, and memory holds their offsets",
+                run: keydir,
             },
         ],
     },
@@ -389,4 +396,32 @@ fn offsets_to_damage(bytes: &[u8]) -> impl Iterator<Item = usize> {
         |at: &usize| bytes[*at..].starts_with(b"new") || bytes[*at..].starts_with(b"last");
     let values = (0..used).filter(is_value).take(MOST_BYTES);
     values.chain((0..used).step_by(used / MOST_BYTES + 1))
+}
+
+/// Compares the memory of `get` in a small and a large store. The difference leaves out the memory
+/// that a runtime needs in any case, such as the first megabytes of a garbage-collected heap.
+fn keydir(trial: &Trial) -> StageResult {
+    const SMALL_KEYS: usize = 50;
+    const LARGE_KEYS: usize = 150;
+    /// Half of the additional values.
+    const GROWTH_LIMIT: u64 = 5_000_000;
+
+    let why = "`set` and `get` must work in a large store too.";
+    let mut store = Store::empty(trial, why, hints::KEYDIR)?;
+    let mut peak_with = |keys: RangeInclusive<usize>| -> StageResult<u64> {
+        store.fill(keys.clone())?;
+        store.get("1", &[Some(&store::large(1))])?;
+        store.peak_memory_of_get(*keys.end())
+    };
+    let small = peak_with(1..=SMALL_KEYS)?;
+    let large = peak_with(SMALL_KEYS + 1..=LARGE_KEYS)?;
+
+    let [small_mb, large_mb] = [small, large].map(|bytes| bytes as f64 / 1e6);
+    let got = format!("{small_mb:.1} MB of memory with 5 MB of values, {large_mb:.1} MB with 15 MB");
+    if large <= small + GROWTH_LIMIT {
+        return Ok(Some(got));
+    }
+
+    store.why = "values stay on disk. Memory holds only the keys and their offsets, also while the log is replayed.".into();
+    Err(store.failure("at most 5 MB more memory for 10 MB more values", &got))
 }

@@ -1,6 +1,7 @@
 //! Runs the learner's program in a directory, and remembers the commands for a failure.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -263,6 +264,40 @@ impl<'a> Store<'a> {
 
         let mut outputs = outputs.iter();
         outputs.try_for_each(|output| self.check(output, &[Reply::silent(0)]))
+    }
+
+    /// Sets each of the `keys` to its [`large`] value. A failure shows these commands as one loop.
+    pub(super) fn fill(&mut self, keys: RangeInclusive<usize>) -> StageResult<()> {
+        let earlier = self.commands.len();
+        let program = &self.trial.program;
+        let set = format!("{program} set $i \"$(printf %0{LARGE_LENGTH}d $i)\"");
+
+        for number in keys.clone() {
+            let output = self.run(&["set", &number.to_string(), &large(number)])?;
+            self.commands.truncate(earlier);
+            let first = keys.start();
+            self.commands
+                .push(format!("for i in $(seq {first} {number}); do {set}; done"));
+            self.check(&output, &[Reply::silent(0)])?;
+        }
+        Ok(())
+    }
+
+    /// Returns the peak resident memory of `get`, in bytes, for a key of [`Self::fill`].
+    pub(super) fn peak_memory_of_get(&mut self, number: usize) -> StageResult<u64> {
+        /// The peak of a garbage collector varies with the load of the machine.
+        const RUNS: usize = 3;
+
+        let key = number.to_string();
+        self.get(&key, &[Some(&large(number))])?;
+
+        let mut lowest = u64::MAX;
+        for _ in 0..RUNS {
+            let mut get = self.trial.program.command();
+            get.args(["get", &key]).current_dir(self.path());
+            lowest = lowest.min(Process::peak_memory_at_output(&mut get, TIME_LIMIT)?);
+        }
+        Ok(lowest)
     }
 
     /// Returns the failure for the `output` of the last command.

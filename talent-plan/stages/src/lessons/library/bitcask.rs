@@ -1,4 +1,4 @@
-//! The lesson after milestone 6: values on disk, sled as a second engine, and a benchmark.
+//! The lesson after milestone 6: a store for large data, sled as a second engine, and a benchmark.
 
 use super::{Check, compiler_error, failure, in_directory, repository, run_cargo};
 use crate::process::last_lines;
@@ -6,15 +6,10 @@ use crate::{Hint, Lesson, Rule, Stage, StageResult, Status, Trial};
 
 pub(crate) const LESSON: Lesson = Lesson {
     name: "bitcask",
-    title: "Bitcask: values on disk, benchmarked against sled",
+    title: "Bitcask: large data, benchmarked against sled",
     page: "rust-bitcask.md",
     series: "store",
     stages: &[
-        Stage {
-            name: "keydir",
-            title: "64 MB of values fit in 16 MB of memory",
-            run: |trial| KEYDIR.run(trial),
-        },
         Stage {
             name: "merge",
             title: "compaction bounds memory, space and writes",
@@ -38,28 +33,9 @@ pub(crate) const LESSON: Lesson = Lesson {
     ],
 };
 
-const KEYDIR: Check = Check {
-    name: "keydir",
-    source: concat!(
-        "const ROUNDS: usize = 1;\n",
-        include_str!("checks/large_data.rs")
-    ),
-    rule: Rule {
-        why: "values stay on disk. Memory holds only the keys and their offsets, also during recovery.",
-        hint: Hint {
-            question: "What does your map store for each key? How much of the log does `open` hold at once?",
-            idea: "Map each key to the offset and length of its newest record, and read that range in `get`. In `open`, read one batch at a time instead of calling `read_to_end`.",
-            solution: ("bitcask/rust/src/store.rs", "fn index"),
-        },
-    },
-};
-
 const MERGE: Check = Check {
     name: "merge",
-    source: concat!(
-        "const ROUNDS: usize = 4;\n",
-        include_str!("checks/large_data.rs")
-    ),
+    source: include_str!("checks/large_data.rs"),
     rule: Rule {
         why: "64 MB of values are written in each of four rounds. Compaction must stream them, update their offsets, and keep space amplification within 3 and write amplification within 5. Removed values are garbage too.",
         hint: Hint {

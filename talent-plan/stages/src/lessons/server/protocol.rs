@@ -183,7 +183,7 @@ const SURVIVES_COMPACTION: Rule = Rule {
     why: "writes that follow a compaction must survive a restart too.",
     hint: Hint {
         question: "Compaction renames a new file over the log. Which file does your open handle refer to afterwards?",
-        idea: "It still refers to the old file, which has lost its name and disappears with the process. Reopen the log after the rename.",
+        idea: "It still refers to the old file, which has lost its name and disappears with the process. Reopen the log after the rename, and give the keydir the offsets in the new file.",
         solution: ("2/rust/src/store.rs", "fn compact"),
     },
 };

@@ -3,6 +3,7 @@ use std::path::Path;
 
 use kvs::{Changes, Engine, Store};
 
+const ROUNDS: usize = 4;
 const KEYS: usize = 4000;
 const KEYS_PER_BATCH: usize = 20;
 const VALUE_BYTES: usize = 16_000;
@@ -32,14 +33,11 @@ fn check() {
     check_memory("Store::open");
     read_all(&mut store, ROUNDS);
 
-    // With a single round, the stage does not ask for compaction yet.
-    if ROUNDS > 1 {
-        remove_all(&mut store);
-        drop(store);
+    remove_all(&mut store);
+    drop(store);
 
-        let subject = "after all keys were removed, the size of the directory";
-        expect_at_most(subject, disk_usage(directory), EMPTY_STORE_LIMIT);
-    }
+    let subject = "after all keys were removed, the size of the directory";
+    expect_at_most(subject, disk_usage(directory), EMPTY_STORE_LIMIT);
 }
 
 fn remove_all(engine: &mut impl Engine) {

@@ -3,10 +3,9 @@
 use std::io;
 use std::process::ExitCode;
 
-use kvs::server;
 use kvs::store::Store;
 
-const USAGE: &str = "usage: kvs set KEY VALUE | get KEY | rm KEY | --addr IP:PORT | -V";
+const USAGE: &str = "usage: kvs set KEY VALUE | get KEY | rm KEY | -V";
 
 fn main() -> io::Result<ExitCode> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -25,7 +24,6 @@ fn main() -> io::Result<ExitCode> {
                 return Ok(ExitCode::FAILURE);
             }
         }
-        ["--addr", address] => server::run(Store::open(".")?, address)?,
         _ => {
             eprintln!("{USAGE}");
             return Ok(ExitCode::from(2));
