@@ -9,8 +9,7 @@ use test_support::{Anvil, Fault, RpcProxy, free_ports, root, stderr, stdout, unt
 
 /// Beginnings of lines that are not run: the program is already built, circom and npm may be
 /// missing, and the demo has its own test.
-const SKIPPED: [&str; 6] = [
-    "cargo build ",
+const SKIPPED: [&str; 5] = [
     "cargo xtask install",
     "export PATH=",
     "circom ",
