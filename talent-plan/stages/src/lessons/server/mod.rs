@@ -53,11 +53,6 @@ pub(super) const LESSONS: &[Lesson] = &[
                 run: protocol::restart,
             },
             Stage {
-                name: "compaction",
-                title: "a running server compacts and loses nothing",
-                run: protocol::compaction,
-            },
-            Stage {
                 name: "pipelining",
                 title: "several requests arrive in one piece",
                 run: protocol::pipelining,
@@ -76,6 +71,11 @@ pub(super) const LESSONS: &[Lesson] = &[
                 name: "hostile-lengths",
                 title: "a client declares absurd lengths",
                 run: protocol::hostile_lengths,
+            },
+            Stage {
+                name: "compaction",
+                title: "a running server compacts and loses nothing",
+                run: protocol::compaction,
             },
         ],
     },
