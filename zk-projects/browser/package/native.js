@@ -71,7 +71,7 @@ export function execute(program, words, input = []) {
 
   return permits.use(async () => {
     const status = await new Promise((resolve, reject) => {
-      const child = builtin("child_process").spawn(program, words);
+      const child = builtin("child_process").spawn(program, words, { env: environment() });
       child.on("error", reject);
       child.on("close", (code, signal) => resolve(code ?? signal));
       child.stdout.on("data", (chunk) => output.push(chunk));
@@ -86,6 +86,11 @@ export function execute(program, words, input = []) {
     const lines = Buffer.concat(messages).toString().split("\n");
     return { status, output: Buffer.concat(output), messages: lines.slice(0, -1) };
   });
+}
+
+/** Returns the environment without the variables that set options of `zk-prove`. They are meant for the user's own commands. */
+function environment() {
+  return Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith("ZK_PROVE_")));
 }
 
 /** Logs how a step has ended. Leaves out the circuit's log, which may be secret. */

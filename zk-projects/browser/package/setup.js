@@ -38,13 +38,15 @@ function steps(group, describers) {
     const program = await findProgram();
     if (!program) return delegate(group, name, ...values);
 
+    // snarkjs knows further curves, and accepts the insecure setups that many tests use. So it has
+    // the last word on each rejection, and no result depends on which programs are installed.
     try {
-      return await run(program, describe(...values));
+      const result = await run(program, describe(...values));
+      if (result !== false || !(await isInstalled())) return result;
     } catch (error) {
-      // snarkjs knows further curves, and accepts the insecure powers of tau that many tests use.
       if (!(await isInstalled())) throw error;
-      return delegate(group, name, ...values);
     }
+    return delegate(group, name, ...values);
   };
   return Object.fromEntries(Object.entries(describers).map(([name, describe]) => [name, implement(name, describe)]));
 }
@@ -92,7 +94,7 @@ async function deliver(path, target) {
 
 /** Converts the output of `zk-prove --json`, and logs what a contributor publishes or an auditor compares. */
 function resultOf({ accepted, reason, history = [], circuit_hash, contribution_hash }, logger) {
-  if (reason) logger?.error(reason);
+  if (reason) logger?.warn(reason);
   if (circuit_hash) logger?.info(`Circuit hash:\n${circuit_hash}`);
   if (contribution_hash) logger?.info(`Contribution hash:\n${contribution_hash}`);
   for (const contribution of history) logger?.info(`Contribution: ${JSON.stringify(contribution)}`);

@@ -227,6 +227,7 @@ test("a project with snarkjs creates keys, and the package proves", (context) =>
 
     // zk-prove rejects powers of tau without a contribution.
     await zKey.newZKey("public/circuit.r1cs", "insecure.ptau", "0.zkey");
+    if (!(await zKey.verifyFromR1cs("public/circuit.r1cs", "insecure.ptau", "0.zkey"))) throw new Error("snarkjs accepts this key");
 
     await plonk.setup("public/circuit.r1cs", "2.ptau", "plonk.zkey");
     await zKey.exportVerificationKey("plonk.zkey");

@@ -46,7 +46,10 @@ fn help_template() -> String {
     let mut page = "{about}\n\n{usage-heading} {usage}\n".to_owned();
 
     let all = Command::augment_subcommands(clap::Command::default());
-    for command in all.get_subcommands().filter(|command| !command.is_hide_set()) {
+    for command in all
+        .get_subcommands()
+        .filter(|command| !command.is_hide_set())
+    {
         let name = command.get_name();
         let about = command.get_about().unwrap_or_default();
         page += match name {
@@ -151,7 +154,11 @@ pub(crate) enum Command {
     #[command(after_help = "Example:\n  zk-prove browser    # then open the printed address")]
     Browser(web::ListenArgs),
     /// Answer one request of the JavaScript package keyproof-prover
-    #[command(subcommand, hide = true, after_help = "Example:\n  zk-prove js-package protocol")]
+    #[command(
+        subcommand,
+        hide = true,
+        after_help = "Example:\n  zk-prove js-package protocol"
+    )]
     JsPackage(crate::commands::package::Request),
 }
 

@@ -304,10 +304,11 @@ fn contract(trial: &Trial) -> StageResult {
         .stdout;
     let function = source
         .lines()
-        .find(|line| line.contains("function verify("));
+        .find(|line| line.contains("function verifyUnpacked("));
     let function = function.unwrap_or_default().trim();
     if !function.contains("commitment, uint256 minimum") {
-        let expected = "a contract with the function verify(proof, commitment, minimum, returned)";
+        let expected =
+            "a contract with the function verifyUnpacked(proof, commitment, minimum, returned)";
         return Err(prover.fail(expected, function, &CONTRACT));
     }
 

@@ -62,6 +62,9 @@ struct Bug {
     language: Option<String>,
     /// The first stage that fails.
     stage: String,
+    /// True if an earlier stage can also find the bug, depending on which process wins an election.
+    #[serde(default)]
+    may_fail_earlier: bool,
     file: String,
     old: String,
     new: String,
@@ -281,7 +284,7 @@ fn bugs_fail_at_their_stages(lesson: &'static Lesson) {
     for bug in &bugs.bug[..count] {
         let language = bug.language.as_ref().unwrap_or(&bugs.language);
         let (directory, program) = build(lesson, language, Version::WithBug(bug));
-        if is_thorough() {
+        if is_thorough() && !bug.may_fail_earlier {
             for earlier in lesson
                 .stages
                 .iter()

@@ -176,9 +176,12 @@ impl<'p> GroupContract<'p> {
 
         let file = out.to_string_lossy();
         let leaves = list.len();
+        let members = self.group.members()?;
         Ok(Report::from_parts(
-            format!("Leaves in {file}: {leaves}. The file is public; members pass it with --list."),
-            &json!({ "file": file, "leaves": leaves }),
+            format!(
+                "Leaves in {file}: {leaves}. Current members: {members}. The file is public; members pass it with --list."
+            ),
+            &json!({ "file": file, "leaves": leaves, "members": members }),
         ))
     }
 
@@ -260,7 +263,8 @@ impl<'p> GroupContract<'p> {
         } = self.send(member, scope, message, route)?;
         let members = self.group.members()?;
 
-        let text = format!("One of {members} members says {message:?} about {scope:?} ({included}).");
+        let text =
+            format!("One of {members} members says {message:?} about {scope:?} ({included}).");
         let json = json!({
             "scope": scope, "message": message, "members": members, "gas": included.gas,
         });

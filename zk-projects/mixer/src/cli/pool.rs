@@ -1,5 +1,6 @@
 //! The mixer's contract, and deposits into it.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::fs::File;
 use std::path::Path;
@@ -24,6 +25,10 @@ use crate::{Mixer, MixerError, Note, Withdraw};
 
 /// Name of the deployment, of its main contract, and of the store.
 pub(super) const NAME: &str = "mixer";
+
+/// The warning for [`Pool::has_one_depositor`].
+pub(super) const ONE_DEPOSITOR: &str =
+    "One account has made all deposits, so everyone can link each withdrawal to that account.";
 
 /// The parameters of a mixer's deployment.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -136,20 +141,37 @@ impl<'p> Pool<'p> {
         candidates
     }
 
+    /// Returns true if all deposits came from the same account. The built-in chain has only one.
+    pub(super) fn has_one_depositor(&self, events: &[Event]) -> bool {
+        let senders = events
+            .iter()
+            .filter_map(|event| event.decode::<Deposited>(self.contract.address))
+            .map(|deposit| deposit.sender);
+        !self.profile.is_built_in() && BTreeSet::from_iter(senders).len() == 1
+    }
+
     /// Reports the anonymity set of the next withdrawal, and the state of the note in `file`.
     pub(super) fn status(&self, file: Option<&Path>) -> Result<Report> {
         let note = file.map(read_secret::<Note>).transpose()?;
         let events = self.events()?;
         let deposits = self.deposits(&events);
-        let count = deposits.last().map_or(0, |(_, root)| self.anonymity_set(&events, *root));
+        let count = deposits
+            .last()
+            .map_or(0, |(_, root)| self.anonymity_set(&events, *root));
 
-        let mut text = format!("Deposits of {} ether: {}.\n", self.denomination, deposits.len());
+        let mut text = format!(
+            "Deposits of {} ether: {}.\n",
+            self.denomination,
+            deposits.len()
+        );
         let mut json = json!({
             "denomination": self.denomination, "deposits": deposits.len(), "anonymity_set": count,
         });
         let hidden = match count {
             0 => "The mixer is empty.".to_owned(),
-            1 => "No other deposit would hide a withdrawal: wait for more deposits.".to_owned(),
+            1 => "No other deposit would hide a withdrawal: wait for the deposits of others."
+                .to_owned(),
+            _ if self.has_one_depositor(&events) => ONE_DEPOSITOR.to_owned(),
             2..SMALL_ANONYMITY_SET => format!(
                 "A withdrawal would be hidden among only {count} deposits, so an observer could guess which it was."
             ),
@@ -169,7 +191,9 @@ impl<'p> Pool<'p> {
             json["state"] = json!("deposited");
             json["index"] = json!(index);
         } else if self.has_issued(&note) {
-            text += &format!("{name} is not deposited. `zk-prove mixer deposit` with this note completes its deposit.");
+            text += &format!(
+                "{name} is not deposited. `zk-prove mixer deposit` with this note completes its deposit."
+            );
             json["state"] = json!("not deposited");
         } else {
             return Err(Error::file(file)(MixerError::ForeignNote));

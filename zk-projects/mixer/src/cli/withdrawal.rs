@@ -13,7 +13,7 @@ use smart_contracts::abi::Mixer as contract;
 use smart_contracts::words::{proof_argument, word};
 
 use super::Payment;
-use super::pool::Pool;
+use super::pool::{ONE_DEPOSITOR, Pool};
 use crate::{ExtData, Note, Private, Public, Withdraw};
 
 /// A withdrawal whose recipient, relayer and fee are fixed.
@@ -60,7 +60,7 @@ impl<'p> Withdrawal<'p> {
         };
 
         let events = pool.events()?;
-        if has_deposited(&events, payment.to) && !payment.route.allow_link {
+        if has_deposited(&events, payment.to) && !payment.route.link.allow_link {
             return Err(Error::new(
                 "the recipient has made a deposit, so everyone would link the withdrawal to it. Nothing was sent: choose a new address for --to, or pass --allow-link",
             ));
@@ -170,8 +170,11 @@ impl<'p> Withdrawal<'p> {
             ..=1 => self.route_args.check_link(
                 profile,
                 "no other deposit hides this one, so everyone can see which deposit is withdrawn",
-                "wait until `zk-prove mixer status` shows more deposits",
+                "wait until `zk-prove mixer status` shows the deposits of others",
             )?,
+            _ if self.pool.has_one_depositor(&self.events) => {
+                notice(format_args!("WARNING: {ONE_DEPOSITOR}"));
+            }
             2..SMALL_ANONYMITY_SET => notice(format_args!(
                 "WARNING: among only {count} deposits, an observer can guess which was yours."
             )),
@@ -181,7 +184,9 @@ impl<'p> Withdrawal<'p> {
         // The user has accepted these links with --allow-link and --pay-gas-myself.
         let mut is_linked = has_deposited(&self.events, self.call.recipient.into());
         if self.route.relayer.is_zero() && !profile.is_built_in() {
-            notice("WARNING: your account pays the gas, so everyone can link it to this withdrawal.");
+            notice(
+                "WARNING: your account pays the gas, so everyone can link it to this withdrawal.",
+            );
             is_linked |= has_deposited(&self.events, profile.sender()?);
         }
         if is_linked {
@@ -223,7 +228,7 @@ impl<'p> Withdrawal<'p> {
         if let Some(relayer) = relayer {
             text += &format!("The relayer {relayer} kept {fee} ether.\n");
         }
-        if count >= SMALL_ANONYMITY_SET {
+        if count >= SMALL_ANONYMITY_SET && !pool.has_one_depositor(&self.events) {
             text += &format!("The withdrawal is hidden among at most {count} deposits.");
         }
 

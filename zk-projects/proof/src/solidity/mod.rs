@@ -308,7 +308,9 @@ pub fn signature(abi: Abi, inputs: usize) -> String {
         (Abi::Reverting, count) if count > MAX_NAMED => {
             format!("verifyUnpacked(uint256[8],uint256[{count}])")
         }
-        (Abi::Reverting, count) => format!("verifyUnpacked(uint256[8]{})", ",uint256".repeat(count)),
+        (Abi::Reverting, count) => {
+            format!("verifyUnpacked(uint256[8]{})", ",uint256".repeat(count))
+        }
     }
 }
 

@@ -366,7 +366,9 @@ fn check_links(
     to: &Recipient,
     units: u128,
 ) -> Result<()> {
-    let Transfers { events, depositors, .. } = transfers;
+    let Transfers {
+        events, depositors, ..
+    } = transfers;
     let Recipient::Public(recipient) = to else {
         // The amount and the recipient stay hidden, and each pool needs a first transfer.
         if events.len() == 1 {
@@ -380,16 +382,26 @@ fn check_links(
         route.check_link(profile, link, "choose a new address for --to")?;
     }
 
-    let same_amount = "a deposit had exactly this amount, so observers will link this withdrawal to it";
-    match events.iter().filter(|event| event.amount_in == units).count() as u64 {
+    let same_amount =
+        "a deposit had exactly this amount, so observers will link this withdrawal to it";
+    match events
+        .iter()
+        .filter(|event| event.amount_in == units)
+        .count() as u64
+    {
         1 => route.check_link(profile, same_amount, "choose another amount")?,
         2..SMALL_ANONYMITY_SET => notice(format_args!("WARNING: {same_amount}.")),
         _ => {}
     }
 
     if depositors.len() == 1 {
-        let link = "the pool has only one deposit, so everyone can see where these tokens came from";
-        route.check_link(profile, link, "wait for more deposits")?;
+        let link =
+            "the pool has only one deposit, so everyone can see where these tokens came from";
+        route.check_link(profile, link, "wait for the deposits of others")?;
+    } else if !profile.is_built_in() && depositors.iter().all(|sender| *sender == depositors[0]) {
+        notice(
+            "WARNING: one account has made all deposits, so everyone can see where these tokens came from.",
+        );
     }
     Ok(())
 }

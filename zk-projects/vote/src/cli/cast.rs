@@ -26,7 +26,11 @@ pub(super) fn run(vote: &VoteArgs, voter: &Identity, route_args: &RouteArgs) -> 
     let record = election.published.record.clone();
     if record.voters == 1 {
         let link = "you are the only voter, so the result will show your choice to everyone";
-        route_args.check_link(&profile, link, "ask the organiser for a vote with more voters")?;
+        route_args.check_link(
+            &profile,
+            link,
+            "ask the organiser for a vote with more voters",
+        )?;
     }
 
     // Release the directory, because the voter may take a while.

@@ -77,6 +77,10 @@ impl<'d> Election<'d> {
         self.published.record.dealings.len() == self.published.setup.trustees.len()
     }
 
+    pub(super) fn network(&self) -> chain::Network {
+        self.profile.reader().network()
+    }
+
     fn ballot_prover(&mut self) -> Result<&LoadedProver<Ballot>> {
         prover(self.profile, &mut self.ballot_prover)
     }

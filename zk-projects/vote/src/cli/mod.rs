@@ -22,7 +22,7 @@ use application::{
 };
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
 use command_line::print_to_stderr;
-use relayer::RouteArgs;
+use relayer::{LinkArgs, RouteArgs};
 
 use self::deploy::Deploy;
 use self::election::Election;
@@ -30,6 +30,7 @@ use self::host::Serve;
 pub use self::parameters::Parameters;
 pub use self::relay::offer;
 use self::status::Status;
+use crate::trustee::TrusteeKey;
 
 const EXAMPLES: &str = r"Examples:
   zk-prove vote serve --vote lunch --question Lunch? \
@@ -106,6 +107,8 @@ enum Command {
         /// File with the trustee's key
         #[arg(long, value_name = "FILE")]
         trustee: PathBuf,
+        #[command(flatten)]
+        link: LinkArgs,
     },
     /// Show a vote, and compare its voters and trustees with your lists. Verify its key and its
     /// ballots, and after the tally its counts
@@ -184,14 +187,11 @@ impl Application for App {
                 election.close()?;
                 Report::new(&Status::new(election))
             }),
-            Command::Tally { vote, trustee } => {
-                let key = read_secret(&trustee)?;
-                vote.run(|election| {
-                    election.share(&key, |record| decryption_log::remember_totals(&key, record))?;
-                    election.tally()?;
-                    Report::new(&Status::new(election))
-                })
-            }
+            Command::Tally {
+                vote,
+                trustee,
+                link,
+            } => tally(&vote, &read_secret(&trustee)?, link),
             Command::Audit {
                 vote,
                 page,
@@ -267,4 +267,22 @@ fn write_page(path: &Path, html: &str) -> Result<()> {
         path.display()
     ));
     Ok(())
+}
+
+/// Publishes the share of a trustee, and the result if no further share is needed.
+fn tally(vote: &VoteArgs, key: &TrusteeKey, link: LinkArgs) -> Result<Report> {
+    vote.run(|election| {
+        let network = election.network();
+        election.share(key, |record| {
+            if record.ballots.len() == 1 {
+                let lone =
+                    "only one ballot was cast, so the result will show its choice to everyone";
+                link.check(network, lone, "leave this vote without a result")?;
+            }
+            decryption_log::remember_totals(key, record)
+        })?;
+
+        election.tally()?;
+        Report::new(&Status::new(election))
+    })
 }

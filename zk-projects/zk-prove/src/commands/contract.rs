@@ -51,13 +51,21 @@ impl fmt::Display for VerifierContract {
 /// Deploys the verifier of a key directory, once on each chain.
 pub(super) fn deploy(arguments: &Deploy) -> Result<Report> {
     let (verifier, manifest) = KeyDirectory::new(&arguments.keys).load_verifier(None)?;
-    let signals = Vec::from_iter(manifest.public_inputs.iter().map(|input| input.name.as_str()));
+    let signals = Vec::from_iter(
+        manifest
+            .public_inputs
+            .iter()
+            .map(|input| input.name.as_str()),
+    );
     let contract = VerifierContract {
         key_hash: key_hash(verifier.key())?.into(),
         origin: manifest.origin,
         creation: creation(verifier.key(), manifest.origin, &signals)?,
     };
-    let name = format!("verifier-{}", hex::encode(&keccak256(&contract.creation.code)[..4]));
+    let name = format!(
+        "verifier-{}",
+        hex::encode(&keccak256(&contract.creation.code)[..4])
+    );
     let options = DeployArgs {
         broadcast: arguments.broadcast,
         allow_insecure_keys: arguments.allow_insecure_keys,

@@ -138,7 +138,8 @@ fn verifier_source(arguments: &Solidity) -> Result<String, CliError> {
     };
     let contract = arguments.contract.as_deref().unwrap_or(default_name);
     let signals = Vec::from_iter(inputs.iter().flatten().map(|input| input.name.as_str()));
-    let source = solidity::export_for_signals(arguments.abi.into(), &key, origin, contract, &signals)?;
+    let source =
+        solidity::export_for_signals(arguments.abi.into(), &key, origin, contract, &signals)?;
 
     Ok(match origin {
         Origin::Insecure => format!(

@@ -78,8 +78,8 @@ pub(super) fn run(request: Request) -> Result<CommandStatus, CliError> {
         } => {
             let key = read_input(zkey_bytes)?;
             let values = Zeroizing::new(read_input(wires.saturating_mul(SCALAR_BYTES))?);
-            let wires = read_scalars(&values, wires)
-                .map_err(|error| unusable("wtns", &error.problem))?;
+            let wires =
+                read_scalars(&values, wires).map_err(|error| unusable("wtns", &error.problem))?;
             drop(values);
 
             match zkey {

@@ -134,7 +134,10 @@ fn list_inputs(names: &[ManifestInput], values: &[Fr]) -> (String, Vec<serde_jso
     }
 
     if values.len() > SHOWN_INPUTS {
-        lines += &format!("  and {} more, which --json lists\n", values.len() - SHOWN_INPUTS);
+        lines += &format!(
+            "  and {} more, which --json lists\n",
+            values.len() - SHOWN_INPUTS
+        );
     }
     (lines, inputs)
 }
@@ -171,7 +174,10 @@ pub(super) fn verify(arguments: &Verify, output: Output) -> Result<CommandStatus
             let chain = arguments.node.snapshot(arguments.dir.as_deref())?;
             contract::refusal(&chain, address, &verifier, &public, &proof)?
         }
-        None => verifier.verify(&public, &proof).err().map(|reason| reason.to_string()),
+        None => verifier
+            .verify(&public, &proof)
+            .err()
+            .map(|reason| reason.to_string()),
     };
 
     let verdict = Verdict {
@@ -201,7 +207,9 @@ impl Verdict<'_> {
     /// Lists the public inputs only if the proof is valid for them.
     pub(super) fn print(&self, output: Output) -> Result<CommandStatus, CliError> {
         let proof = self.proof.to_string_lossy();
-        let origin = self.manifest.map_or(Origin::Unknown, |manifest| manifest.origin);
+        let origin = self
+            .manifest
+            .map_or(Origin::Unknown, |manifest| manifest.origin);
         let warning = warning(origin);
         let mut json = json!({ "accepted": self.refusal.is_none(), "key": origin, "proof": proof });
         let mut by = String::new();
@@ -216,7 +224,9 @@ impl Verdict<'_> {
             return Ok(CommandStatus::Rejected);
         }
 
-        let names = self.manifest.map(|manifest| manifest.public_inputs.as_slice());
+        let names = self
+            .manifest
+            .map(|manifest| manifest.public_inputs.as_slice());
         let (lines, inputs) = list_inputs(names.unwrap_or_default(), self.public);
         json["public_inputs"] = json!(inputs);
         output.report(&format!("{proof}: accepted{by}\n{lines}{warning}"), &json)

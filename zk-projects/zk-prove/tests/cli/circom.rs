@@ -107,7 +107,13 @@ fn key_of_snarkjs_needs_a_contribution_and_its_own_powers() {
 #[test]
 fn generator_on_the_slow_path_gets_a_notice() {
     let place = circuit_files();
-    let calculate = || ends_with(0, place.path(), "wtns calculate circuit.wasm input.json new.wtns");
+    let calculate = || {
+        ends_with(
+            0,
+            place.path(),
+            "wtns calculate circuit.wasm input.json new.wtns",
+        )
+    };
     assert!(!calculate().contains("slower"));
 
     // As after `wasm-strip`, the library's first function cannot be found by its name.

@@ -136,6 +136,7 @@ fn lone_deposit_is_withdrawn_only_with_consent() {
         zk-prove mixer input --note second --to {ACCOUNT} --pay-gas-myself --account ben |
             zk-prove prove mixer --keys zk-profile/keys/mixer --input -
         zk-prove mixer deposit --note third --account ann
+        zk-prove mixer status | grep 'One account has made all'
         zk-prove mixer status --note second --json | grep '\"anonymity_set\": 2'
         stops 'no other deposit' zk-prove mixer withdraw --proof proof --to {ACCOUNT}"
     ));
@@ -152,7 +153,12 @@ fn only_member_or_voter_sends_only_with_consent() {
 
         deploy vote deploy --question Tea? --option yes --option no --voter-list leaves --trustees 1
         zk-prove vote join --trustee trustee-1.key --account olga
-        ZK_PROVE_CHOICE=yes stops 'only voter' zk-prove vote cast --member secret",
+        ZK_PROVE_CHOICE=yes stops 'only voter' zk-prove vote cast --member secret
+
+        zk-prove vote close --account olga
+        cast rpc anvil_mine 100 # finalises the ballots
+        refused 'only one ballot*--allow-link' zk-prove vote tally --trustee trustee-1.key --account olga
+        zk-prove vote tally --trustee trustee-1.key --account olga --allow-link",
     );
 }
 
@@ -167,7 +173,7 @@ fn linkable_tokens_are_withdrawn_only_with_consent() {
         zk-prove token mint 7 --wallet seed --account ann
         stops 'exactly this amount' $send {ACCOUNT} 7
         stops 'recipient has made' $send $(cast wallet address --account ann) 1
-        $send {ACCOUNT} 2 --pay-gas-myself --account ben"
+        $send {ACCOUNT} 2 --pay-gas-myself --account ben 2>&1 | grep 'one account has made all'"
     ));
 }
 

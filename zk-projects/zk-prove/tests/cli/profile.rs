@@ -34,7 +34,7 @@ fn mixer_sends_a_proof_that_prove_has_created() {
         "{printed}"
     );
     let send = format!("mixer withdraw --proof proof {payment}");
-    let printed = done(at, &send);
+    let printed = ends_with(0, at, &send);
     assert!(printed.contains("Paid 1 ether"), "{printed}");
     assert!(
         printed.contains("everyone can see which deposit"),

@@ -298,7 +298,7 @@ fn run_stages(
                 writeln!(stdout, "The earlier stages must still pass:")?;
             }
             let number = format!("{}/{}", index + 1, lesson.stages.len());
-            write!(stdout, "{number:>6} {:50}", stage.title)?;
+            write!(stdout, "{number:>6} {:49} ", stage.title)?;
             stdout.flush()?;
         }
 

@@ -417,11 +417,12 @@ fn keydir(trial: &Trial) -> StageResult {
     let large = peak_with(SMALL_KEYS + 1..=LARGE_KEYS)?;
 
     let [small_mb, large_mb] = [small, large].map(|bytes| bytes as f64 / 1e6);
-    let got = format!("{small_mb:.1} MB of memory with 5 MB of values, {large_mb:.1} MB with 15 MB");
+    let got =
+        format!("{small_mb:.1} MB of memory with 5 MB of values, {large_mb:.1} MB with 15 MB");
     if large <= small + GROWTH_LIMIT {
         return Ok(Some(got));
     }
 
-    store.why = "values stay on disk. Memory holds only the keys and their offsets, also while the log is replayed.".into();
+    store.why = "values stay on disk. Memory holds only the keys and their offsets, also while the log is replayed. Uncollected garbage counts too, so reuse one buffer if your language collects it late.".into();
     Err(store.failure("at most 5 MB more memory for 10 MB more values", &got))
 }

@@ -48,7 +48,7 @@ use serde::{Deserialize, Serialize};
 pub use call::Kind;
 pub use journal::settle;
 pub use offer::{Doubt, Offer, Screen, require_proof, require_root};
-pub use route::{Included, Route, RouteArgs};
+pub use route::{Included, LinkArgs, Route, RouteArgs};
 pub use service::Relayer;
 
 /// The folder of a profile that has the files of this crate.

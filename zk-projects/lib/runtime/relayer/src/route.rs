@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use alloy_primitives::{Address, B256, U256};
 use alloy_sol_types::SolCall;
 use application::{Error, ErrorKind, Profile, ProfileArgs, Report, Result, Unechoed, notice};
-use chain::{Contract, Event, Receipt};
+use chain::{Contract, Event, Network, Receipt};
 use web::{ClientError, StatusCode, Url};
 
 use crate::call::{Call, CallState};
@@ -31,9 +31,36 @@ pub struct RouteArgs {
     /// Send the call from your own account, which everyone can then link to it
     #[arg(long, conflicts_with = "relayer")]
     pay_gas_myself: bool,
-    /// Send the call even if everyone can tell whose it is, as with the only deposit or member
+    /// Whether the call may reveal its user.
+    #[command(flatten)]
+    pub link: LinkArgs,
+}
+
+/// The consent to a call that reveals a user.
+#[derive(Debug, Clone, Copy, Default, clap::Args)]
+pub struct LinkArgs {
+    /// Send the call even if it reveals a user, as with the only deposit, member or ballot
     #[arg(long)]
     pub allow_link: bool,
+}
+
+impl LinkArgs {
+    /// Call it before sending a call that reveals a user. `link` says what everyone would learn,
+    /// and `remedy` how to avoid that. Prints a warning if the call may be sent.
+    ///
+    /// # Errors
+    ///
+    /// If the chain is public, and the user has not passed `--allow-link`.
+    pub fn check(self, network: Network, link: &str, remedy: &str) -> Result<()> {
+        if !self.allow_link && !network.is_local() {
+            return Err(Error::new(format_args!(
+                "{link}. Nothing was sent: {remedy}, or accept this with --allow-link"
+            )));
+        }
+
+        notice(format_args!("WARNING: {link}."));
+        Ok(())
+    }
 }
 
 impl RouteArgs {
@@ -56,21 +83,13 @@ impl RouteArgs {
         })
     }
 
-    /// Call it before sending a call that reveals its user. `link` says what everyone would learn,
-    /// and `remedy` how the user can avoid that. Prints a warning if the call may be sent.
+    /// Calls [`LinkArgs::check`] for the chain of `profile`.
     ///
     /// # Errors
     ///
-    /// If the chain is public, and the user has not passed `--allow-link`.
+    /// Those of that function.
     pub fn check_link(&self, profile: &Profile, link: &str, remedy: &str) -> Result<()> {
-        if !self.allow_link && !profile.reader().network().is_local() {
-            return Err(Error::new(format_args!(
-                "{link}. Nothing was sent: {remedy}, or accept this with --allow-link"
-            )));
-        }
-
-        notice(format_args!("WARNING: {link}."));
-        Ok(())
+        self.link.check(profile.reader().network(), link, remedy)
     }
 
     /// Settles the earlier calls of `contract`, and asks the relayer for its fee. Call it before

@@ -347,7 +347,7 @@ impl Profile {
             let sources = sources.to_string_lossy();
             let compiler = sources::compiler();
             text += &format!(
-                "\nThe source code is in {sources} ({compiler}). To publish it on a block explorer, run `sh {sources}/publish.sh`."
+                "\nThe source code is in {sources} ({compiler}). To publish it on a block explorer, run `sh publish.sh` there."
             );
             json["sources"] = json!(sources);
         }

@@ -80,7 +80,12 @@ impl Plan {
             }
         }
 
-        let signals = Vec::from_iter(circuit.public_inputs.iter().map(|input| input.name.as_str()));
+        let signals = Vec::from_iter(
+            circuit
+                .public_inputs
+                .iter()
+                .map(|input| input.name.as_str()),
+        );
         self.create(&name, verifier::creation(&key, origin, &signals)?)
     }
 
@@ -241,7 +246,10 @@ impl Plan {
     /// Returns the data of the transaction that creates all contracts.
     pub(super) fn transaction_data(&self) -> Vec<u8> {
         let record = self.record();
-        let codes = self.contracts.iter().map(|contract| &contract.creation.code);
+        let codes = self
+            .contracts
+            .iter()
+            .map(|contract| &contract.creation.code);
         let codes = Vec::from_iter(codes.map(|code| Bytes::copy_from_slice(code)));
         let arguments = (record.creator(), record.salt, record.digest, codes);
         [CREATOR.creation_code(), arguments.abi_encode_params()].concat()
