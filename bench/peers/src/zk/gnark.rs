@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use test_support::{is_installed, root};
+use test_support::root;
 
 use super::files::Files;
 use super::process;
@@ -18,7 +18,7 @@ pub(super) struct Gnark(PathBuf);
 impl Gnark {
     /// Compiles the program into `dir`. Without Go, adds a note to the section and returns `None`.
     pub(super) fn build(dir: &Path, section: &mut Section) -> Result<Option<Self>> {
-        if !is_installed("go") {
+        if Command::new("go").arg("version").output().is_err() {
             section.note("SKIPPED: gnark needs Go");
             return Ok(None);
         }
@@ -45,7 +45,9 @@ impl Gnark {
 
     fn command(&self, verb: &str, dir: &Path) -> Command {
         let mut command = Command::new(&self.0);
-        command.args([verb, "circuit.r1cs", "gnark.key"]).current_dir(dir);
+        command
+            .args([verb, "circuit.r1cs", "gnark.key"])
+            .current_dir(dir);
         command
     }
 }

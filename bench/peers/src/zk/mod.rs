@@ -187,7 +187,11 @@ pub(crate) fn section(
                 section.add(run, toolchain.name(), named(figures));
             }
             if let Some(gnark) = &gnark {
-                section.add(run, "gnark", named(gnark.prove(dir.path(), &circuit.files)?));
+                section.add(
+                    run,
+                    "gnark",
+                    named(gnark.prove(dir.path(), &circuit.files)?),
+                );
             }
         }
     }
@@ -196,7 +200,9 @@ pub(crate) fn section(
 
 fn require_circom() -> Result<()> {
     if !is_installed("circom") || !root().join(CIRCUITS).join(LIBRARIES[0]).is_dir() {
-        return Err(format!("this comparison needs circom, and `npm ci --prefix {CIRCUITS}`").into());
+        return Err(
+            format!("this comparison needs circom, and `npm ci --prefix {CIRCUITS}`").into(),
+        );
     }
     Ok(())
 }

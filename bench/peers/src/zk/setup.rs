@@ -29,10 +29,16 @@ pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
     let mut toolchains = vec![ours.clone()];
     toolchains.extend(programs::snarkjs(section).map(Toolchain::Snarkjs));
 
-    let (name, power) = if bench.quick { ("poseidon", 8) } else { ("eddsa", 15) };
+    let (name, power) = if bench.quick {
+        ("poseidon", 8)
+    } else {
+        ("eddsa", 15)
+    };
     let dir = bench.temporary()?;
     let dir = dir.path();
-    let command = |toolchain: &Toolchain, line: &str| toolchain.command(&Vec::from_iter(line.split(' ')), &[]);
+    let command = |toolchain: &Toolchain, line: &str| {
+        toolchain.command(&Vec::from_iter(line.split(' ')), &[])
+    };
 
     eprintln!("bench: compiling {name}, and creating its powers of tau");
     for mut command in [
@@ -51,7 +57,7 @@ pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
             eprintln!("bench: run {}: {}", run + 1, toolchain.name());
             let mut figures = Figures::new();
             for (step, line) in STEPS {
-                figures.extend(measure(step, [command(toolchain, line)], dir)?);
+                figures.extend(measure(step, [command(&toolchain, line)], dir)?);
             }
             section.add(run, toolchain.name(), figures);
 
