@@ -174,7 +174,8 @@ fn key_error(refusal: Refusal) -> pb::KeyError {
 }
 
 fn deadlocked(deadlock: &Deadlock) -> pb::KeyError {
-    let refused = &deadlock.cycle[0];
+    // In TiKV's order, the refused wait comes last.
+    let (refused, earlier) = deadlock.cycle.split_first().expect("a cycle has waits");
     let entry = |wait: &percolator::WaitFor| WaitForEntry {
         txn: wait.waiter.0,
         wait_for_txn: wait.holder.0,
@@ -185,7 +186,7 @@ fn deadlocked(deadlock: &Deadlock) -> pb::KeyError {
         deadlock: Some(pb::Deadlock {
             lock_ts: refused.holder.0,
             lock_key: refused.key.clone(),
-            wait_chain: deadlock.cycle.iter().map(entry).collect(),
+            wait_chain: earlier.iter().chain([refused]).map(entry).collect(),
             ..pb::Deadlock::default()
         }),
         ..pb::KeyError::default()

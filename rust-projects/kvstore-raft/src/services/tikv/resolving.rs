@@ -413,22 +413,10 @@ async fn resolve_all(
     decisions: &BTreeMap<Timestamp, Option<Timestamp>>,
     epoch: Epoch,
 ) -> Result<()> {
-    let mut range = KeyRange::all();
-    loop {
-        let view = store.view(epoch).await?;
-        let locks = store
-            .readers
-            .run(Class::Internal, &*view, |view| {
-                locks_of(view, &range, decisions, RESOLVED_TOGETHER)
-            })
-            .await?;
-        drop(view);
-
-        let Some(last) = locks.last() else {
-            return Ok(());
-        };
-        range.start = Bound::Excluded(last.key.clone());
-        let is_last = locks.len() < RESOLVED_TOGETHER;
+    let mut rest = Some(KeyRange::all());
+    while let Some(range) = rest {
+        let locks;
+        (locks, rest) = next_locks(store, range, decisions, epoch).await?;
 
         let mut by_transaction = BTreeMap::<_, Vec<Bytes>>::new();
         for lock in locks {
@@ -443,11 +431,58 @@ async fn resolve_all(
                 finish_keys(store, keys, start_ts, decisions[&start_ts], epoch).await?;
             }
         }
+    }
+    Ok(())
+}
 
-        if is_last {
-            return Ok(());
+/// Removes all pessimistic locks of a transaction up to `for_update_ts`, in batches. The Go client
+/// names no keys when it has found the lock of a dead transaction.
+pub(super) async fn release_all(
+    store: &Arc<Store>,
+    start_ts: Timestamp,
+    for_update_ts: Timestamp,
+    epoch: Epoch,
+) -> Result<()> {
+    let transaction = BTreeMap::from([(start_ts, None)]);
+    let mut rest = Some(KeyRange::all());
+    while let Some(range) = rest {
+        let locks;
+        (locks, rest) = next_locks(store, range, &transaction, epoch).await?;
+
+        let keys = Vec::from_iter(locks.into_iter().map(|lock| lock.key));
+        for keys in keys.chunks(percolator::deletions_per_batch(&keys)) {
+            let release = Release {
+                keys: keys.to_vec(),
+                start_ts,
+                for_update_ts,
+            };
+            store.change(release, epoch).await?;
         }
     }
+    Ok(())
+}
+
+/// Returns the first batch of the locks in `range` that belong to `transactions`, and the rest of
+/// the range if it may have more.
+async fn next_locks(
+    store: &Arc<Store>,
+    range: KeyRange,
+    transactions: &BTreeMap<Timestamp, Option<Timestamp>>,
+    epoch: Epoch,
+) -> Result<(Vec<LockInfo>, Option<KeyRange>)> {
+    let view = store.view(epoch).await?;
+    let locks = store
+        .readers
+        .run(Class::Internal, &*view, |view| {
+            locks_of(view, &range, transactions, RESOLVED_TOGETHER)
+        })
+        .await?;
+
+    let rest = locks.get(RESOLVED_TOGETHER - 1).map(|last| KeyRange {
+        start: Bound::Excluded(last.key.clone()),
+        ..range
+    });
+    Ok((locks, rest))
 }
 
 /// Commits the locks on `keys`. Without a commit timestamp, rolls back those locks whose primary

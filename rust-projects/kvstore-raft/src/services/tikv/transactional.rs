@@ -21,6 +21,7 @@ use super::imitation;
 use super::limits::{MAX_CHANGE_BYTES, MAX_REPLY_BYTES};
 use super::locking::NewerCommit;
 use super::refusal::key_errors;
+use super::resolving;
 use super::route::{self, Admission};
 use super::store::Store;
 
@@ -372,6 +373,11 @@ pub(super) async fn lock(
     let newer_commit = newer_commit_rule(&request);
     let mutations = request.mutations;
     let epoch = admit_locks(store, context, &mutations, &request.primary_lock)?.epoch();
+    if mutations.iter().any(|it| Op::try_from(it.op).is_err()) {
+        let why = "shared locks are not supported: take an exclusive lock";
+        return Err(Failure::Invalid(why.into()));
+    }
+
     let acquire = Acquire {
         must_be_new: false,
         keys: Vec::new(),
@@ -439,12 +445,19 @@ pub(super) async fn unlock(
     request: pb::PessimisticRollbackRequest,
 ) -> Result<pb::PessimisticRollbackResponse> {
     let epoch = admit(store, request.context.as_ref(), &request.keys)?;
-    let release = Release {
-        keys: distinct(request.keys),
-        start_ts: Timestamp(request.start_version),
-        for_update_ts: Timestamp(request.for_update_ts),
-    };
-    store.change(release, epoch).await?;
+    let start_ts = Timestamp(request.start_version);
+    let for_update_ts = Timestamp(request.for_update_ts);
+
+    if request.keys.is_empty() {
+        resolving::release_all(store, start_ts, for_update_ts, epoch).await?;
+    } else {
+        let release = Release {
+            keys: distinct(request.keys),
+            start_ts,
+            for_update_ts,
+        };
+        store.change(release, epoch).await?;
+    }
     Ok(pb::PessimisticRollbackResponse::default())
 }
 

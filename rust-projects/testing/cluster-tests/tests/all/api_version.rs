@@ -96,6 +96,21 @@ fn python_client_resolves_the_locks_of_killed_clients() {
     run_python("bank", "tikv_client");
 }
 
+#[test]
+#[ignore = "needs Go 1.25, and downloads modules"]
+fn go_client_transfers_money_through_a_killed_leader() {
+    let directory = tempfile::tempdir().unwrap();
+    let bank = directory.path().join("bank");
+    let mut build = std::process::Command::new("go");
+    build.args(["build", "-o"]).arg(&bank);
+    assert_succeeds(build.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/client-go")));
+
+    let cluster = TikvCluster::start(3);
+    let leader = cluster.nodes.pid(cluster.nodes.leader());
+    let arguments = [cluster.endpoints().join(","), leader.to_string()];
+    assert_succeeds(std::process::Command::new(bank).args(arguments));
+}
+
 /// Runs a test of `tikv_clients.py` against a new cluster. It needs the Python `package`.
 fn run_python(test: &str, package: &str) {
     let dir = test_support::root().join("rust-projects/testing/test-support/clients");
@@ -119,11 +134,11 @@ fn run_python(test: &str, package: &str) {
         &cluster.endpoints().join(","),
         &cluster.nodes.pid(leader).to_string(),
     ]);
-    let output = python
-        .env("PYTHONPATH", "python_modules")
-        .current_dir(dir)
-        .output()
-        .unwrap();
+    assert_succeeds(python.env("PYTHONPATH", "python_modules").current_dir(dir));
+}
+
+fn assert_succeeds(command: &mut std::process::Command) {
+    let output = command.output().expect("the program is installed");
     assert!(
         output.status.success(),
         "{}\n{}{}",

@@ -183,6 +183,45 @@ async fn resolving_keys_for_several_transactions_is_refused() {
 }
 
 #[tokio::test]
+async fn pessimistic_rollback_without_keys_removes_all_locks_of_its_transaction() {
+    let world = world();
+    let [dead, living] = [world.timestamp().await.0, world.timestamp().await.0];
+    for (start_ts, count) in [(dead, 600), (living, 1)] {
+        let keys = (0..count).map(|number| key('x', &format!("d{start_ts}-{number}")));
+        let mutations = Vec::from_iter(keys.flat_map(|key| mutation(&key)));
+        let request = pb::PessimisticLockRequest {
+            context: context(1),
+            primary_lock: mutations[0].key.clone(),
+            mutations,
+            start_version: start_ts,
+            for_update_ts: start_ts,
+            lock_ttl: 1000,
+            ..Default::default()
+        };
+        transactional::lock(&world.store, request).await.unwrap();
+    }
+
+    let rollback = pb::PessimisticRollbackRequest {
+        context: context(1),
+        start_version: dead,
+        for_update_ts: dead,
+        ..Default::default()
+    };
+    transactional::unlock(&world.store, rollback).await.unwrap();
+
+    let scan = pb::ScanLockRequest {
+        context: context(1),
+        max_version: living,
+        start_key: key('x', "c"),
+        end_key: key('x', "e"),
+        ..Default::default()
+    };
+    let left = resolving::scan_locks(&world.store, scan).await.unwrap();
+    let owners = Vec::from_iter(left.locks.iter().map(|lock| lock.lock_version));
+    assert_eq!(owners, [living]);
+}
+
+#[tokio::test]
 async fn list_of_locks_must_fit_into_a_reply() {
     let world = world();
     let mut request = prewrite(&world, vec![]).await;
