@@ -18,7 +18,10 @@ pub struct CachedView<'a> {
 
 struct Cache<'a> {
     values: HashMap<Bytes, Option<Bytes>>,
-    bytes: usize,
+    /// Memory of the entries that have a value, in bytes.
+    present_bytes: usize,
+    /// Memory of the other entries.
+    absent_bytes: usize,
     expected: BTreeSet<Bytes>,
     announced: VecDeque<Bytes>,
     declared: Box<dyn Iterator<Item = Bytes> + Send + 'a>,
@@ -27,14 +30,17 @@ struct Cache<'a> {
 impl<'a> CachedView<'a> {
     /// Maximum number of keys that are fetched together.
     pub const BATCH_KEYS: usize = 256;
-    /// Size of the cache, in bytes, at which it is cleared.
+    /// Size of the cached values, in bytes, at which they are dropped.
     pub const MAX_BYTES: usize = 8 << 20;
+    /// The same for the keys that are known to be absent. A large clean-up reads many of them.
+    const MAX_ABSENT_BYTES: usize = 24 << 20;
 
     /// Creates an empty cache. `declared` has the keys that will probably be read, in that order.
     pub fn new(view: &'a View, declared: impl Iterator<Item = Bytes> + Send + 'a) -> Self {
         let cache = Mutex::new(Cache {
             values: HashMap::new(),
-            bytes: 0,
+            present_bytes: 0,
+            absent_bytes: 0,
             expected: BTreeSet::new(),
             announced: VecDeque::new(),
             declared: Box::new(declared),
@@ -63,9 +69,13 @@ impl Reader for CachedView<'_> {
             return Ok(value.clone());
         }
 
-        if cache.bytes > Self::MAX_BYTES {
-            cache.values = HashMap::new();
-            cache.bytes = 0;
+        if cache.present_bytes > Self::MAX_BYTES {
+            cache.values.retain(|_, value| value.is_none());
+            cache.present_bytes = 0;
+        }
+        if cache.absent_bytes > Self::MAX_ABSENT_BYTES {
+            cache.values.retain(|_, value| value.is_some());
+            cache.absent_bytes = 0;
         }
 
         let announced = std::iter::from_fn(|| cache.announced.pop_front());
@@ -78,8 +88,11 @@ impl Reader for CachedView<'_> {
         let slices = Vec::from_iter(keys.iter().map(AsRef::as_ref));
         let values = self.view.multi_get(&slices)?;
         for (key, value) in keys.into_iter().zip(values) {
-            cache.bytes +=
-                key.len() + value.as_ref().map_or(0, Bytes::len) + size_of::<[Bytes; 2]>();
+            let entry_bytes = size_of::<[Bytes; 2]>() + key.len();
+            match &value {
+                Some(value) => cache.present_bytes += entry_bytes + value.len(),
+                None => cache.absent_bytes += entry_bytes,
+            }
             cache.values.insert(key, value);
         }
         Ok(cache.values[key].clone())

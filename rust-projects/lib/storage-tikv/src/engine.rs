@@ -34,9 +34,10 @@ pub const MAX_KEY_BYTES: usize = (4 << 10) + 16;
 const MAX_VALUE_BYTES: usize = 3 << 20;
 /// Largest batch in bytes. The client keeps it in memory, and must commit it before its locks
 /// expire.
-const MAX_BATCH_BYTES: usize = 8 << 20;
+pub const MAX_BATCH_BYTES: usize = 8 << 20;
 /// Maximum number of keys that a batch may change, including those that its range deletions find.
-pub const MAX_BATCH_KEYS: usize = 16_384;
+/// It bounds the memory for a batch of tiny pairs. Others reach [`MAX_BATCH_BYTES`] first.
+pub const MAX_BATCH_KEYS: usize = MAX_BATCH_BYTES / 32;
 /// Number of different keys on which a transaction with [`WaitLimits`] may conflict. One that keeps
 /// finding new conflicts would hold up the rest of its caller's batch.
 const MAX_CONFLICTS: usize = 8;
@@ -57,22 +58,30 @@ impl Changes {
     /// # Errors
     /// [`Error::TooManyKeys`], [`Error::BatchTooLarge`], and the errors of `reader`.
     pub fn of(batch: &Batch, reader: &dyn Reader) -> Result<Self> {
-        let found = Cell::new(0_usize);
+        Self::of_at_most(batch, reader, MAX_BATCH_KEYS)
+    }
+
+    /// Works like [`Self::of`], but the range deletions may find only `max_found` keys.
+    ///
+    /// # Errors
+    /// Those of [`Self::of`].
+    pub fn of_at_most(batch: &Batch, reader: &dyn Reader, max_found: usize) -> Result<Self> {
+        let found_keys = Cell::new(0);
+        let found_bytes = Cell::new(0);
+        let count = |key: Result<Bytes>| {
+            let key = key?;
+            found_keys.update(|keys| keys + 1);
+            found_bytes.update(|bytes| bytes + key.len());
+            check_size(found_keys.get(), max_found, found_bytes.get())?;
+            Ok(key)
+        };
         let keys = |range: &KeyRange| -> Keys<'static> {
-            let counted = reader.scan_keys(range, Direction::Forward).map(|key| {
-                found.update(|found| found + 1);
-                if found.get() > MAX_BATCH_KEYS {
-                    Err(Error::TooManyKeys {
-                        max: MAX_BATCH_KEYS,
-                    })
-                } else {
-                    key
-                }
-            });
-            // Collect the keys, because the iterator refers to the local variable `found` and
-            // cannot be returned.
-            let keys: Vec<_> = counted.take(MAX_BATCH_KEYS + 1).collect();
-            Box::new(keys.into_iter())
+            // Collect the keys, because the iterator refers to local variables.
+            let found = reader.scan_keys(range, Direction::Forward).map(count);
+            match Result::<Vec<_>>::from_iter(found) {
+                Ok(keys) => Box::new(keys.into_iter().map(Ok)),
+                Err(error) => Box::new(std::iter::once(Err(error))),
+            }
         };
 
         let changes = Self {
@@ -92,24 +101,28 @@ impl Changes {
             .locks
             .iter()
             .filter(|key| !self.writes.contains_key(*key));
-        if self.writes.len() + only_locked.clone().count() > MAX_BATCH_KEYS {
-            return Err(Error::TooManyKeys {
-                max: MAX_BATCH_KEYS,
-            });
-        }
+        let keys = self.writes.len() + only_locked.clone().count();
 
         let sizes = self
             .writes
             .iter()
             .map(|(key, value)| key.len() + value.as_ref().map_or(0, Bytes::len));
-        match sizes.chain(only_locked.map(Bytes::len)).sum() {
-            ..=MAX_BATCH_BYTES => Ok(()),
-            len => Err(Error::BatchTooLarge {
-                len,
-                max: MAX_BATCH_BYTES,
-            }),
-        }
+        let bytes = sizes.chain(only_locked.map(Bytes::len)).sum();
+        check_size(keys, MAX_BATCH_KEYS, bytes)
     }
+}
+
+fn check_size(keys: usize, max_keys: usize, bytes: usize) -> Result<()> {
+    if keys > max_keys {
+        return Err(Error::TooManyKeys { max: max_keys });
+    }
+    if bytes > MAX_BATCH_BYTES {
+        return Err(Error::BatchTooLarge {
+            len: bytes,
+            max: MAX_BATCH_BYTES,
+        });
+    }
+    Ok(())
 }
 
 /// The time limits of an engine.

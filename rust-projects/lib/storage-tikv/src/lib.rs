@@ -23,7 +23,7 @@
 //!
 //! - [`Error::Undetermined`](storage::Error::Undetermined): if the cluster fails during a commit
 //!   and stays unreachable for `Options::timeout`, it is unknown whether the batch was written.
-//! - Keys have up to 4 KiB, and values up to 3 MiB. Batches have up to 8 MiB and 16,384 keys,
+//! - Keys have up to 4 KiB, and values up to 3 MiB. Batches have up to 8 MiB and 262,144 keys,
 //!   including those that range deletions find.
 //! - A range deletion reads the range and deletes the keys that exist at the start of its
 //!   transaction. Keys that *another process* adds to the range meanwhile may remain.
@@ -68,7 +68,7 @@ pub use address::{Address, AddressError};
 pub use cached_view::CachedView;
 pub use client::WaitLimits;
 pub use cluster::Peer;
-pub use engine::{Changes, MAX_BATCH_KEYS, MAX_KEY_BYTES, Options, TikvEngine};
+pub use engine::{Changes, MAX_BATCH_BYTES, MAX_BATCH_KEYS, MAX_KEY_BYTES, Options, TikvEngine};
 pub use location::{Location, LocationError};
 pub use percolator::Timestamp;
 pub use read::ValueHash;

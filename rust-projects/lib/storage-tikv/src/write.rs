@@ -26,8 +26,10 @@ use crate::session::{Session, check_not_refused};
 
 /// Size of the keys and values after which no further key is added to a request, in bytes.
 const REQUEST_BYTES: usize = 2 << 20;
-/// Lifetime of the locks after the last sign of life, in milliseconds. Each key adds one
-/// millisecond.
+/// Maximum number of keys in a request, which must be answered within [`ATTEMPT_TIMEOUT`].
+const REQUEST_KEYS: usize = 4096;
+/// Lifetime of the locks after the last sign of life, in milliseconds. A heartbeat can wait behind
+/// a request, so each key that one request may carry adds a millisecond.
 const LOCK_TTL_MS: u64 = 3000;
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 /// Time for resolving the locks of a decided transaction, if the commit has used up its own time.
@@ -60,7 +62,8 @@ pub(crate) struct LockOwner {
 impl LockOwner {
     /// Returns the lifetime for a lock, which counts from the start of the transaction.
     pub(crate) fn lock_ttl_ms(&self) -> u64 {
-        self.began.elapsed().as_millis() as u64 + LOCK_TTL_MS + self.key_count as u64
+        let request_ms = self.key_count.min(REQUEST_KEYS) as u64;
+        self.began.elapsed().as_millis() as u64 + LOCK_TTL_MS + request_ms
     }
 
     /// Keeps extending the lifetime of the primary lock, so that others do not roll back a slow
@@ -188,7 +191,7 @@ impl Commit {
             bytes += mutation.key.len() + mutation.value.len() + self.primary().len();
             has_room && route.contains(&mutation.key)
         };
-        &mutations[..mutations.iter().take_while(fits).count()]
+        &mutations[..mutations.iter().take(REQUEST_KEYS).take_while(fits).count()]
     }
 
     async fn prewrite(

@@ -1,5 +1,6 @@
 //! Passes the requests of one connection to the scheduler, and runs the transactions.
 
+use std::hash::{BuildHasher, RandomState};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,9 +24,17 @@ const CONTENDED_PAUSE: Duration = Duration::from_millis(20);
 const STALLED_PAUSE: Duration = Duration::from_millis(200);
 
 /// One connection's access to the cluster.
-#[derive(Clone)]
 pub(in crate::server) struct RemoteBackend {
-    pub(super) store: Arc<Store>,
+    store: Arc<Store>,
+    /// The seed for the random numbers of the first request that has no reply yet.
+    next_seed: u64,
+}
+
+/// A clone gets its own random numbers.
+impl Clone for RemoteBackend {
+    fn clone(&self) -> Self {
+        Self::new(Arc::clone(&self.store))
+    }
 }
 
 impl Backend for RemoteBackend {
@@ -39,6 +48,8 @@ impl Backend for RemoteBackend {
 
     async fn submit(&mut self, requests: &[Request], executed: &mut Executed) {
         let replies = &mut executed.replies;
+        let earlier_replies = replies.len();
+
         match self.run(requests).await {
             JobOutcome::Replies(job_replies) => replies.extend(job_replies),
             JobOutcome::Published(job_replies, delivery) => {
@@ -56,6 +67,10 @@ impl Backend for RemoteBackend {
                 });
             }
         }
+
+        // The other requests are submitted again, and keep their seeds.
+        let answered = replies.len() - earlier_replies;
+        self.next_seed = self.next_seed.wrapping_add(answered as u64);
     }
 
     async fn kill_script(&mut self) -> Result<bool, Reply> {
@@ -76,6 +91,13 @@ impl Backend for RemoteBackend {
 }
 
 impl RemoteBackend {
+    pub(super) fn new(store: Arc<Store>) -> Self {
+        Self {
+            store,
+            next_seed: RandomState::new().hash_one(()),
+        }
+    }
+
     /// Executes the first of `requests`, and possibly following ones of the same kind.
     async fn run(&self, requests: &[Request]) -> JobOutcome {
         let store = &self.store;
@@ -101,7 +123,7 @@ impl RemoteBackend {
             .count();
 
         loop {
-            let (job, outcome) = Job::new(&requests[..count], group, deadline);
+            let (job, outcome) = Job::new(&requests[..count], self.next_seed, group, deadline);
             if store.scheduler.lock().push(job) {
                 start_transactions(store);
             }
@@ -222,8 +244,8 @@ fn serve(store: &Store, mut jobs: Vec<Job>, group: Group) -> Vec<Job> {
     // would never finish.
     let mut has_conflict = true;
     while has_conflict && !jobs.is_empty() {
-        let requests = Vec::from_iter(jobs.iter().map(|job| &job.requests[..]));
-        let mut outcomes = transaction::run(store, &requests, group.lane);
+        let pipelines = Vec::from_iter(jobs.iter().map(Job::pipeline));
+        let mut outcomes = transaction::run(store, &pipelines, group.lane);
         has_conflict = outcomes
             .values()
             .any(|outcome| matches!(outcome, JobOutcome::Blocked(_)));

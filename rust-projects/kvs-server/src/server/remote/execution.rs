@@ -11,22 +11,25 @@
 //!   pass 2      B  C  D      a guess of D is wrong: B and C are final
 //!   pass 3            D
 //! ```
+//!
+//! A request sees nothing of this. It gets the same random numbers in each pass, and the reader
+//! interrupts a pass in which a wrong guess may have led a script into an endless loop.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use commands::{Database, Overlay, remote};
+use commands::{Database, Overlay, RandomNumbers, remote};
 use executor::Error::{ScriptKilled, Storage, Timeout};
 use executor::{Budget, Effects, Interpreter, Request, Result, Version, Watch, Watcher};
 use resp::Reply;
 use storage::{Batch, Error, Op, Reader};
-use storage_tikv::{CachedView, Changes, Timestamp, ValueHash, View};
+use storage_tikv::{CachedView, Changes, MAX_BATCH_KEYS, Timestamp, ValueHash, View};
 
 use super::reader::{Guessing, TransactionReader};
 use super::transaction::{
-    Attempt, FULL_BYTES, FULL_KEYS, JobOutcome, blocks, error_reply, is_obstacle,
+    Attempt, FULL_BYTES, FULL_KEYS, JobOutcome, Pipeline, blocks, error_reply, is_obstacle,
 };
 use super::{GC_AGE, Store, relay};
 
@@ -39,8 +42,13 @@ const FULL_ROUND_TRIPS: u32 = 128;
 /// Number of passes that may guess. Each goes one step further in a chain of keys that name each
 /// other. A last pass fetches each key when it is read.
 const GUESSING_PASSES: usize = 4;
-/// Time for which a script may run on guesses. A wrong one can lead it into an endless loop.
+/// Number of interrupted passes that do not count as [`GUESSING_PASSES`].
+const INTERRUPTED_PASSES: usize = 8;
+/// Time for which a script may run on guesses. A wrong one can lead it into an endless loop that
+/// reads nothing, which the reader cannot interrupt.
 const GUESSING_TIME: Duration = Duration::from_secs(1);
+/// The same in a transaction that reads thousands of keys, and would need a round trip for each.
+const LONG_GUESSING_TIME: Duration = Duration::from_secs(10);
 
 thread_local! {
     static SCRIPTS: OnceCell<Interpreter> = const { OnceCell::new() };
@@ -58,14 +66,14 @@ pub(super) struct Position {
 pub(super) fn execute(
     store: &Store,
     view: &View,
-    jobs: &[&[Request]],
+    jobs: &[Pipeline<'_>],
     killed: &mut BTreeSet<Position>,
 ) -> Result<Attempt> {
     store.metrics.attempts.inc();
     let settings = store.clients.settings().data();
     let budget = settings.apply(&store.local, store.budget);
 
-    let requests = jobs.iter().copied().flatten();
+    let requests = jobs.iter().flat_map(|job| job.requests);
     let declared = requests.flat_map(|request| request.script_keys().chain(request.keys()));
     let reader = &TransactionReader::new(store, view, declared);
     let mut transaction = Transaction {
@@ -102,7 +110,7 @@ struct Failure {
 struct Step {
     position: Position,
     outcome: Outcome,
-    /// Has no changes and no messages unless the request has succeeded.
+    /// In a final step, has no changes and no messages unless the request has succeeded.
     effects: Effects,
     changes: Changes,
     slow_time: Duration,
@@ -114,6 +122,8 @@ enum Outcome {
     Flush(Vec<Database>),
     /// The cluster is unreachable, or has blocked a key.
     Failed(Error),
+    /// The reader needs its guesses verified before the request can go on.
+    Interrupted,
     /// A script has used up [`GUESSING_TIME`].
     TooSlowToGuess,
 }
@@ -133,7 +143,7 @@ struct Transaction<'a, 'view> {
     store: &'a Store,
     view: &'a View,
     budget: Budget,
-    jobs: &'a [&'a [Request]],
+    jobs: &'a [Pipeline<'a>],
     killed: &'a mut BTreeSet<Position>,
     reader: &'a TransactionReader<'view>,
     /// The final steps, and then those of the running pass.
@@ -146,14 +156,19 @@ struct Transaction<'a, 'view> {
 impl Transaction<'_, '_> {
     /// Runs requests until the transaction is full. Afterwards, no step depends on a guess.
     fn run_passes(&mut self) -> std::result::Result<(), Failure> {
-        for _ in 0..GUESSING_PASSES {
+        let mut passes = 0;
+        let mut interruptions = 0;
+
+        while passes < GUESSING_PASSES + interruptions.min(INTERRUPTED_PASSES) {
+            passes += 1;
             self.run_pass(true);
             let guesses = self.reader.take_guesses();
             let mut final_steps = self.steps_before_wrong_guess(&guesses)?;
 
             let last = self.steps.last().map(|step| &step.outcome);
+            let is_interrupted = matches!(last, Some(Outcome::Interrupted));
             let is_too_slow = matches!(last, Some(Outcome::TooSlowToGuess));
-            if is_too_slow {
+            if is_interrupted || is_too_slow {
                 final_steps = final_steps.min(self.steps.len() - 1);
             }
             if final_steps == self.steps.len() {
@@ -161,6 +176,7 @@ impl Transaction<'_, '_> {
             }
 
             self.rewind(final_steps);
+            interruptions += usize::from(is_interrupted);
             if is_too_slow {
                 break;
             }
@@ -188,8 +204,8 @@ impl Transaction<'_, '_> {
 
         let request = position.request + 1;
         let next = match outcome {
-            Outcome::Failed(_) | Outcome::TooSlowToGuess => return None,
-            Outcome::Reply(_) if request < self.jobs[position.job].len() => Position {
+            Outcome::Failed(_) | Outcome::Interrupted | Outcome::TooSlowToGuess => return None,
+            Outcome::Reply(_) if request < self.jobs[position.job].requests.len() => Position {
                 request,
                 ..*position
             },
@@ -282,7 +298,9 @@ impl Transaction<'_, '_> {
     }
 
     fn run_step(&mut self, position: Position, may_guess: bool) -> Step {
-        let request = &self.jobs[position.job][position.request];
+        let job = self.jobs[position.job];
+        let request = &job.requests[position.request];
+        let seed = job.first_seed.wrapping_add(position.request as u64);
         let guessing = match (may_guess, request.has_script()) {
             (false, _) => Guessing::Nothing,
             (true, false) => Guessing::Members,
@@ -295,7 +313,7 @@ impl Transaction<'_, '_> {
         let reply = if self.killed.contains(&position) {
             Err(ScriptKilled)
         } else {
-            self.run_request(request, guessing, &mut effects, &mut slow_time)
+            self.run_request(request, seed, guessing, &mut effects, &mut slow_time)
         };
         let locks = self.reader.take_metadata_keys();
 
@@ -303,12 +321,14 @@ impl Transaction<'_, '_> {
             effects.read_bytes += reply.memory_bytes();
             Ok((reply, self.changes_of(request, &effects, locks)?))
         });
+        if matches!(result, Err(ScriptKilled)) {
+            self.killed.insert(position);
+        }
+
         let (outcome, changes) = match result {
+            _ if self.reader.has_interrupted() => (Outcome::Interrupted, Changes::default()),
             Ok((reply, changes)) => (Outcome::Reply(reply), changes),
             Err(error) => {
-                if matches!(error, ScriptKilled) {
-                    self.killed.insert(position);
-                }
                 let outcome = outcome_of_error(error, request, guessing, &effects.batch);
                 effects = Effects {
                     read_bytes: effects.read_bytes,
@@ -329,6 +349,7 @@ impl Transaction<'_, '_> {
     fn run_request(
         &self,
         request: &Request,
+        seed: u64,
         guessing: Guessing,
         effects: &mut Effects,
         slow_time: &mut Duration,
@@ -344,7 +365,12 @@ impl Transaction<'_, '_> {
         let store = self.store;
         let mut budget = self.budget;
         if guessing == Guessing::MembersAndKeys {
-            budget.scripts.time = budget.scripts.time.min(GUESSING_TIME);
+            let guessing_time = if self.reader.has_guessed_many() {
+                LONG_GUESSING_TIME
+            } else {
+                GUESSING_TIME
+            };
+            budget.scripts.time = budget.scripts.time.min(guessing_time);
         }
 
         let began = Instant::now();
@@ -355,6 +381,7 @@ impl Transaction<'_, '_> {
             let view = executor::View {
                 scripts: Some(scripts),
                 watcher: Some(self),
+                random_numbers: Some(&RandomNumbers::new(seed)),
                 ..executor::View::new(&self.overlay, store.time_of(self.view), &store.local)
             };
             executor::execute(request, &view, &budget, effects)
@@ -377,9 +404,15 @@ impl Transaction<'_, '_> {
             return Ok(Changes::default());
         }
 
+        // A flush of more keys is done in parts, which conflict less often.
+        let max_found = if request.is_single_command() {
+            self.budget.limits.batch_keys
+        } else {
+            MAX_BATCH_KEYS
+        };
         let changes = Changes {
             locks,
-            ..Changes::of(&effects.batch, &self.overlay)?
+            ..Changes::of_at_most(&effects.batch, &self.overlay, max_found)?
         };
         changes.check()?;
         if effects.messages.len() > relay::MAX_REQUEST_BYTES {

@@ -7,6 +7,7 @@
 
 use std::collections::BTreeSet;
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,13 +20,14 @@ use resp::Reply;
 use storage::{Batch, Direction, Reader, Result};
 use storage_tikv::Changes;
 
-use super::transaction::{self, JobOutcome, Lane};
+use super::transaction::{self, JobOutcome, Lane, Pipeline};
 use super::{GC_AGE, POLL_PAUSE, Store, awaited};
 
 /// Pause between two frequent sweeps.
 const SWEEP_PAUSE: Duration = Duration::from_secs(1);
-/// Overlap of two frequent sweeps. A slow transaction can commit a key after its expiry.
-const OVERLAP: Duration = Duration::from_secs(5);
+/// Delay of a second sweep over the same times. A slow transaction can commit a key after its
+/// expiry. Further sweeps would only pass the tombstones again.
+const SECOND_SWEEP: Duration = Duration::from_secs(5);
 /// Maximum number of entries that one transaction removes.
 const STEP_ENTRIES: usize = 512;
 /// Number of transactions that a sweep runs at the same time, to keep up with the clients.
@@ -72,21 +74,24 @@ pub(super) fn start_polling(store: &Arc<Store>) -> io::Result<()> {
 }
 
 pub(super) fn start_expiry(store: &Arc<Store>) -> io::Result<()> {
-    let mut previous = None;
-    repeat(store, SWEEP_PAUSE, move |store| {
-        let now = store.time_of(&store.engine.view()?);
-        let since = previous.get_or_insert(now);
-        sweep(store, now, ms_between(*since, now, OVERLAP))?;
-        *since = now;
-        Ok(())
-    })?;
+    for min_age in [Duration::ZERO, SECOND_SWEEP] {
+        let min_age_ms = min_age.as_millis() as u64;
+        let mut previous = None;
+        repeat(store, min_age.max(SWEEP_PAUSE), move |store| {
+            let now = store.time_of(&store.engine.view()?);
+            let since = previous.get_or_insert(now);
+            sweep(store, now, min_age_ms..ms_between(*since, now, min_age))?;
+            *since = now;
+            Ok(())
+        })?;
+    }
 
     // The rare sweep goes back to the last one that has skipped nothing.
     let mut complete = None;
     repeat(store, GC_AGE, move |store| {
         let now = store.time_of(&store.engine.view()?);
         let max_age_ms = complete.map_or(u64::MAX, |since| ms_between(since, now, GC_AGE));
-        if sweep(store, now, max_age_ms)? {
+        if sweep(store, now, 0..max_age_ms)? {
             complete = Some(now);
         }
         Ok(())
@@ -131,8 +136,13 @@ fn reclaim(store: &Store) -> Result<()> {
 
 /// Executes `request` in a transaction of its own.
 fn run_alone(store: &Store, request: Request) -> Option<JobOutcome> {
+    let job = Pipeline {
+        requests: &[request],
+        first_seed: 0,
+    };
+
     // No client waits for this work, so it can wait for slow regions.
-    match transaction::run(store, &[&[request]], Lane::Stalled).remove(&0)? {
+    match transaction::run(store, &[job], Lane::Stalled).remove(&0)? {
         JobOutcome::Published(replies, delivery) => {
             drop(delivery.blocking_recv());
             Some(JobOutcome::Replies(replies))
@@ -166,14 +176,14 @@ fn repeat(
     std::thread::Builder::new().spawn(body).map(drop)
 }
 
-/// Removes the keys that have expired in the `max_age_ms` milliseconds before `now`. Returns false
-/// if it has skipped some.
-fn sweep(store: &Store, now: StoreTime, max_age_ms: u64) -> Result<bool> {
+/// Removes the keys that have expired `ages_ms` milliseconds before `now`. Returns false if it has
+/// skipped some.
+fn sweep(store: &Store, now: StoreTime, ages_ms: Range<u64>) -> Result<bool> {
     let mut is_complete = true;
     let view = store.engine.view()?;
     for list in ExpiryList::all() {
         let mut entries = view
-            .scan_keys(&list.range(now, 0..max_age_ms), Direction::Forward)
+            .scan_keys(&list.range(now, ages_ms.clone()), Direction::Forward)
             .peekable();
         while entries.peek().is_some() {
             let page = entries.by_ref().take(PARALLEL_STEPS * STEP_ENTRIES);

@@ -42,6 +42,9 @@ use backend::RemoteBackend;
 
 /// Maximum size of a reply, in bytes.
 const MAX_REPLY_BYTES: usize = 64 << 20;
+/// Number of records within which a command stays if it has the choice, like a large deletion or
+/// XREADGROUP without COUNT. A larger transaction is allowed, but slow, and likely to conflict.
+const COMMAND_KEYS: usize = 16_384;
 /// Approximate memory for the fetched values and the script of one transaction, in bytes.
 const TRANSACTION_BYTES: usize = 32 << 20;
 /// Time for which `--store-gc` keeps replaced versions, and the pause between two of its rounds.
@@ -125,9 +128,7 @@ impl Data for Store {
     }
 
     fn backend(self: &Arc<Self>, _: Arc<Client>) -> RemoteBackend {
-        RemoteBackend {
-            store: Arc::clone(self),
-        }
+        RemoteBackend::new(Arc::clone(self))
     }
 
     fn running_scripts(&self) -> &RunningScripts {
@@ -190,6 +191,7 @@ fn budget(config: &Config, limits: Limits) -> Budget {
         limits: Limits {
             value_bytes: value_bytes + keyspace::VALUE_OVERHEAD_BYTES,
             batch_bytes: test.map_or(limits.batch_bytes, |test| test.batch_bytes),
+            batch_keys: COMMAND_KEYS,
             ..limits
         },
         reply_bytes: test.map_or(reply_bytes, |test| test.reply_bytes),

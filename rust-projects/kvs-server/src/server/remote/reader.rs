@@ -17,15 +17,23 @@ use commands::remote::{self, ExactScan, Segment};
 use commands::{Database, keyspace};
 use parking_lot::Mutex;
 use storage::{Direction, Entries, Error, KeyRange, Keys, Reader, Result, Usage};
-use storage_tikv::{CachedView, MAX_BATCH_KEYS, MAX_KEY_BYTES, View};
+use storage_tikv::{CachedView, MAX_BATCH_BYTES, MAX_BATCH_KEYS, MAX_KEY_BYTES, View};
 
 use super::Store;
 use super::scanned::{ScannedKeys, half_open};
 
 /// Number of keys that a scan reads ahead.
 const SCAN_KEYS: usize = 64;
-/// Maximum memory of the unverified guesses, in bytes. Further keys are fetched at once.
-const MAX_GUESSED_BYTES: usize = 2 << 20;
+/// Memory of the unverified guesses, in bytes, at which the first pass is interrupted. A script may
+/// be searching for a key that exists, and would never find one.
+const FIRST_GUESSED_BYTES: usize = 512 << 10;
+/// Each such interruption quadruples the limit, up to this many bytes.
+const MAX_GUESSED_BYTES: usize = 8 << 20;
+/// Number of times that a request may read the same guessed key in the first pass. One that keeps
+/// asking may be in a loop that waits for the key to change.
+const FIRST_REREADS: u32 = 16;
+/// It may also just read many fields of each key, so this limit grows in the same way.
+const MAX_REREADS: u32 = 1024;
 /// Memory of a guess, apart from its key.
 const GUESS_BYTES: usize = 96;
 
@@ -65,12 +73,41 @@ struct State {
     /// relied on this.
     guesses: BTreeMap<Bytes, usize>,
     guessed_bytes: usize,
+    max_guessed_bytes: usize,
+    /// How often the running request has read each key after it was guessed.
+    rereads: BTreeMap<Bytes, u32>,
+    max_rereads: u32,
+    has_interrupted: bool,
     /// The metadata records that were read. Each change of a key writes its metadata, so locks on
     /// the metadata also protect the other records.
     metadata_keys: BTreeSet<Bytes>,
+    metadata_key_bytes: usize,
 }
 
 impl State {
+    /// Notes that the running request relies on the absence of `key`. Returns false if the guesses
+    /// should be verified first.
+    fn add_guess(&mut self, key: &Bytes) -> bool {
+        if self.guesses.contains_key(key) {
+            let rereads = self.rereads.entry(key.clone()).or_default();
+            *rereads += 1;
+            let is_allowed = *rereads <= self.max_rereads;
+            if !is_allowed {
+                self.max_rereads = (4 * self.max_rereads).min(MAX_REREADS);
+            }
+            return is_allowed;
+        }
+
+        if self.guessed_bytes >= self.max_guessed_bytes {
+            self.max_guessed_bytes = (4 * self.max_guessed_bytes).min(MAX_GUESSED_BYTES);
+            return false;
+        }
+
+        self.guesses.insert(key.clone(), self.request);
+        self.guessed_bytes += GUESS_BYTES + key.len();
+        true
+    }
+
     fn is_in_long_collection(&self, key: &Bytes) -> bool {
         let mut prefixes = self.long_collections.range::<Bytes, _>(..=key);
         prefixes.next_back().is_some_and(|it| key.starts_with(it))
@@ -94,7 +131,11 @@ impl<'a> TransactionReader<'a> {
             store,
             view,
             values: CachedView::new(view, declared),
-            state: Mutex::default(),
+            state: Mutex::new(State {
+                max_guessed_bytes: FIRST_GUESSED_BYTES,
+                max_rereads: FIRST_REREADS,
+                ..State::default()
+            }),
         }
     }
 
@@ -133,46 +174,62 @@ impl<'a> TransactionReader<'a> {
         let state = &mut self.state.lock();
         state.request = request;
         state.guessing = guessing;
+        state.rereads.clear();
     }
 
-    /// Returns true if `key` may be reported as absent, and notes this guess.
-    fn guess(&self, key: &Bytes, is_metadata: bool) -> bool {
+    /// Returns true if a read has failed only to stop the running request, which must run again
+    /// after [`Self::take_guesses`].
+    pub(super) fn has_interrupted(&self) -> bool {
+        self.state.lock().has_interrupted
+    }
+
+    /// Returns true if a pass has been interrupted for the number of its guesses.
+    pub(super) fn has_guessed_many(&self) -> bool {
+        self.state.lock().max_guessed_bytes > FIRST_GUESSED_BYTES
+    }
+
+    /// Returns true if `key` may be reported as absent, and notes this guess. Fails to interrupt
+    /// the request.
+    fn guess(&self, key: &Bytes, is_metadata: bool) -> Result<bool> {
         let state = &mut *self.state.lock();
         let is_allowed = match state.guessing {
             Guessing::Nothing => false,
             Guessing::MembersAndKeys if is_metadata => true,
             _ => remote::is_member(key) && !state.is_in_long_collection(key),
         };
-        if !is_allowed {
-            return false;
-        }
 
         // A key must not appear in the middle of a request, although another fetch has brought it.
-        if state.guesses.contains_key(key) {
-            return true;
+        let is_unknown = || state.guesses.contains_key(key) || !self.values.is_cached(key);
+        if !is_allowed || !is_unknown() {
+            return Ok(false);
         }
 
-        let is_guessed = state.guessed_bytes < MAX_GUESSED_BYTES && !self.values.is_cached(key);
-        if is_guessed {
-            state.guesses.insert(key.clone(), state.request);
-            state.guessed_bytes += GUESS_BYTES + key.len();
+        if state.has_interrupted || !state.add_guess(key) {
+            state.has_interrupted = true;
+            return Err(Error::TooSlow);
         }
-        is_guessed
+        Ok(true)
     }
 
     /// Stops guessing. Returns the guessed keys, each with the first request that has relied on it,
     /// and announces their reads.
     pub(super) fn take_guesses(&self) -> BTreeMap<Bytes, usize> {
-        self.state.lock().guessing = Guessing::Nothing;
-        self.state.lock().guessed_bytes = 0;
-        let guesses = std::mem::take(&mut self.state.lock().guesses);
+        let mut state = self.state.lock();
+        state.guessing = Guessing::Nothing;
+        state.guessed_bytes = 0;
+        state.has_interrupted = false;
+        let guesses = std::mem::take(&mut state.guesses);
+        drop(state);
+
         self.prefetch(&Vec::from_iter(guesses.keys().map(AsRef::as_ref)));
         guesses
     }
 
     /// Returns the metadata keys that were read since the last call.
     pub(super) fn take_metadata_keys(&self) -> BTreeSet<Bytes> {
-        std::mem::take(&mut self.state.lock().metadata_keys)
+        let state = &mut self.state.lock();
+        state.metadata_key_bytes = 0;
+        std::mem::take(&mut state.metadata_keys)
     }
 
     /// Prepares the reads of a large collection, if `record` is the metadata of one.
@@ -312,7 +369,7 @@ impl Reader for TransactionReader<'_> {
 
         let key = Bytes::copy_from_slice(key);
         let is_metadata = Database::of_value_key(&key).is_some();
-        let is_guessed = self.guess(&key, is_metadata);
+        let is_guessed = self.guess(&key, is_metadata)?;
         let value = if is_guessed { None } else { self.fetch(&key)? };
         if !is_metadata {
             return Ok(value);
@@ -320,8 +377,10 @@ impl Reader for TransactionReader<'_> {
 
         // With more metadata records, a transaction cannot write anyway.
         let state = &mut self.state.lock();
-        if state.metadata_keys.len() <= MAX_BATCH_KEYS {
-            state.metadata_keys.insert(key);
+        let has_room = state.metadata_keys.len() <= MAX_BATCH_KEYS
+            && state.metadata_key_bytes <= MAX_BATCH_BYTES;
+        if has_room && state.metadata_keys.insert(key.clone()) {
+            state.metadata_key_bytes += key.len();
         }
         Ok(value)
     }

@@ -10,7 +10,7 @@ use executor::Request;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::transaction::{FULL_BYTES, FULL_KEYS, JobOutcome, Lane};
+use super::transaction::{FULL_BYTES, FULL_KEYS, JobOutcome, Lane, Pipeline};
 
 /// Number of transactions that run at the same time for one group. Further jobs wait, and then
 /// share a transaction.
@@ -31,6 +31,7 @@ pub(super) struct Job {
     pub(super) requests: Vec<Request>,
     pub(super) deadline: Instant,
     pub(super) outcome: oneshot::Sender<JobOutcome>,
+    first_seed: u64,
     group: Group,
     /// The hashes of the keys, if the job writes.
     latches: Vec<u32>,
@@ -39,6 +40,7 @@ pub(super) struct Job {
 impl Job {
     pub(super) fn new(
         requests: &[Request],
+        first_seed: u64,
         group: Group,
         deadline: Instant,
     ) -> (Self, oneshot::Receiver<JobOutcome>) {
@@ -51,6 +53,7 @@ impl Job {
             requests: requests.to_vec(),
             deadline,
             outcome,
+            first_seed,
             group,
             latches: keys
                 .take(FULL_KEYS)
@@ -58,6 +61,13 @@ impl Job {
                 .collect(),
         };
         (job, receiver)
+    }
+
+    pub(super) fn pipeline(&self) -> Pipeline<'_> {
+        Pipeline {
+            requests: &self.requests,
+            first_seed: self.first_seed,
+        }
     }
 
     /// Returns true if the job belongs into a transaction of `group` that has these `latches`. With
@@ -182,7 +192,7 @@ mod tests {
             region: Some(region),
             ..Group::default()
         };
-        let (job, receiver) = Job::new(&[request], group, Instant::now());
+        let (job, receiver) = Job::new(&[request], 0, group, Instant::now());
         scheduler.push(job);
         receiver
     }

@@ -54,7 +54,15 @@ impl Lane {
     }
 }
 
-/// The result of a job, which is a list of requests.
+/// The requests of a job.
+#[derive(Clone, Copy)]
+pub(super) struct Pipeline<'a> {
+    pub(super) requests: &'a [Request],
+    /// The seed for the random numbers of the first request. Each further one gets the next seed.
+    pub(super) first_seed: u64,
+}
+
+/// The result of a job.
 pub(super) enum JobOutcome {
     /// The replies to the first requests; at least one.
     Replies(Vec<Reply>),
@@ -70,9 +78,19 @@ pub(super) enum JobOutcome {
 
 /// Runs one transaction for as many of `jobs` as fit. Returns the outcomes by the indexes of their
 /// jobs; at least one. The other jobs had no effect.
-pub(super) fn run(store: &Store, jobs: &[&[Request]], lane: Lane) -> BTreeMap<usize, JobOutcome> {
-    let requests = jobs.iter().copied().flatten();
-    let writing = requests.filter(|request| request.writes());
+///
+/// # Panics
+/// If some requests write and others do not. Those that only read lock no keys, so they would not
+/// be serializable with the others.
+pub(super) fn run(store: &Store, jobs: &[Pipeline<'_>], lane: Lane) -> BTreeMap<usize, JobOutcome> {
+    let requests = jobs.iter().flat_map(|job| job.requests);
+    let writes = requests.clone().any(Request::writes);
+    assert!(
+        requests.clone().all(|request| request.writes() == writes),
+        "the requests of a transaction all write, or all read"
+    );
+
+    let writing = requests.filter(|_| writes);
     let expected = Vec::from_iter(writing.flat_map(Request::keys).take(FULL_KEYS));
 
     let mut last_attempt = Attempt::default();
@@ -107,7 +125,8 @@ pub(super) fn run(store: &Store, jobs: &[&[Request]], lane: Lane) -> BTreeMap<us
     store.metrics.unknown_outcomes.inc_by(is_unknown.into());
     let reply = error_reply(&error);
     if !is_unknown {
-        let fail = |job: &&[Request]| JobOutcome::Replies(vec![reply.clone(); job.len()]);
+        let fail =
+            |job: &Pipeline<'_>| JobOutcome::Replies(vec![reply.clone(); job.requests.len()]);
         return jobs.iter().map(fail).enumerate().collect();
     }
 
@@ -167,10 +186,15 @@ pub(super) struct Attempt {
 impl Attempt {
     /// Returns an attempt that changes nothing, and gives up the jobs whose keys `obstacle` blocks.
     /// If none is known, gives up the job `suspect`: scans and scripts read undeclared keys.
-    pub(super) fn blocked_by(&self, obstacle: &Error, jobs: &[&[Request]], suspect: usize) -> Self {
+    pub(super) fn blocked_by(
+        &self,
+        obstacle: &Error,
+        jobs: &[Pipeline<'_>],
+        suspect: usize,
+    ) -> Self {
         let mut blocked = BTreeSet::new();
-        for (job, requests) in jobs.iter().enumerate() {
-            let mut declared = requests.iter().flat_map(Request::keys);
+        for (job, pipeline) in jobs.iter().enumerate() {
+            let mut declared = pipeline.requests.iter().flat_map(Request::keys);
             if declared.any(|key| blocks(obstacle, &key)) {
                 blocked.insert(job);
             }

@@ -56,6 +56,7 @@ pub mod waiting;
 
 pub use context::events::KeyspaceEvents;
 pub use context::local::{Host, LocalState};
+pub use context::random::RandomNumbers;
 pub use context::request_memory::RequestMemory;
 pub use context::staged::StagedChanges;
 pub use context::{Context, ScriptLimits, Scripts, eviction, lookups, messages};

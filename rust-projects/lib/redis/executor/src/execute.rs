@@ -8,8 +8,8 @@ use commands::eviction::Reserve;
 use commands::keyspace::{self, EXPIRY_STEP_BYTES, Swept};
 use commands::messages::Message;
 use commands::{
-    CommandKind, Context, Error, LocalState, OUT_OF_MEMORY, RequestMemory, Result, Scripts,
-    StagedChanges,
+    CommandKind, Context, Error, LocalState, OUT_OF_MEMORY, RandomNumbers, RequestMemory, Result,
+    Scripts, StagedChanges,
 };
 use resp::Reply;
 use storage::{Batch, Op, Reader};
@@ -47,6 +47,8 @@ pub struct View<'a> {
     pub scripts: Option<&'a dyn Scripts>,
     /// The record of writes. Without it, every watched key counts as changed.
     pub watcher: Option<&'a dyn Watcher>,
+    /// The random numbers of a request that may run again. Without them, it gets new ones.
+    pub random_numbers: Option<&'a RandomNumbers>,
 }
 
 impl<'a> View<'a> {
@@ -58,6 +60,7 @@ impl<'a> View<'a> {
             local,
             scripts: None,
             watcher: None,
+            random_numbers: None,
         }
     }
 }
@@ -182,6 +185,7 @@ pub fn execute(
         database: request.database,
         user: user.as_deref(),
         local: view.local,
+        random_numbers: view.random_numbers,
     };
     if let Some(scripts) = view.scripts {
         scripts.begin_request(budget.scripts);

@@ -254,6 +254,104 @@ fn wrong_guesses_about_a_scripts_keys_have_no_effect() {
     assert_eq!(call(client, &["EVAL", wait, "0"]), Reply::Integer(1));
 }
 
+/// A draw that hits an existing ticket has guessed wrong, and runs again.
+#[test]
+fn reruns_do_not_change_the_odds_of_a_random_draw() {
+    let cluster = cluster(1);
+    let (_server, port) = server(&cluster);
+    let fill = "for n = 1, 2000 do
+            redis.call('SADD', 'numbers', n)
+            if n % 2 == 0 then redis.call('SET', 'ticket' .. n, 'win') end
+        end";
+    let client = &mut connect(port);
+    call(client, &["EVAL", fill, "0"]);
+
+    for number in ["math.random(2000)", "redis.call('SRANDMEMBER', KEYS[1])"] {
+        let draw = format!("return redis.call('GET', 'ticket' .. {number})");
+        let replies = (0..200).map(|_| call(client, &["EVAL", &draw, "1", "numbers"]));
+        let wins = replies
+            .filter(|reply| matches!(reply, Reply::Bulk(_)))
+            .count();
+
+        // The standard deviation is 7.
+        assert!((50..=150).contains(&wins), "{number}: {wins} wins");
+    }
+}
+
+/// Each loop ends only when a key turns out to exist. Each turn is a miss, and the server counts
+/// those of all runs.
+#[test]
+fn loop_that_waits_for_a_guessed_key_is_interrupted() {
+    let cluster = cluster(1);
+    let (_server, port) = server(&cluster);
+    let client = &mut connect(port);
+    let members = String::from_iter((0..200).map(|n| format!(" {n} member{n}")));
+    pipeline(client, &[&format!("ZADD z{members}"), "SET a 1"]);
+
+    let trim = "while redis.call('ZCARD', KEYS[1]) > 197 do
+            redis.call('GET', KEYS[2])
+            redis.call('ZREM', KEYS[1], redis.call('ZRANGE', KEYS[1], 0, 0)[1])
+        end
+        return redis.call('ZCARD', KEYS[1])";
+    let wait = "while not pcall(function() assert(redis.call('GET', 'a')) end) do end return 197";
+
+    for script in [trim, wait] {
+        let misses_before = info_number(port, "keyspace_misses");
+        let reply = call(client, &["EVAL", script, "2", "z", "absent"]);
+        assert_eq!(reply, Reply::Integer(197));
+
+        let turns = info_number(port, "keyspace_misses") - misses_before;
+        assert!((1..500).contains(&turns), "{turns} turns");
+    }
+}
+
+#[test]
+fn script_that_reads_many_fields_of_each_key_fetches_them_together() {
+    let cluster = cluster(1);
+    let (_server, port) = server(&cluster);
+    let client = &mut connect(port);
+    let users = String::from_iter((1..=100).map(|n| format!(" user{n} data")));
+    pipeline(client, &[&format!("MSET{users}")]);
+    let reads_before = info_number(port, "store_reads");
+
+    let count = "local found = 0
+        for n = 1, 200 do
+            for _ = 1, 20 do found = found + redis.call('EXISTS', 'user' .. n) end
+        end
+        return found";
+    assert_eq!(call(client, &["EVAL", count, "0"]), Reply::Integer(2000));
+
+    // The server's own tasks read too.
+    let reads = info_number(port, "store_reads") - reads_before;
+    assert!(reads < 100, "{reads} reads");
+}
+
+/// BullMQ deletes five absent keys with each old job, in the script that completes a new one.
+#[test]
+fn script_cleans_up_many_keys_with_few_reads() {
+    let cluster = TikvCluster::imitation(1, Vec::new());
+    let (_server, port) = server(&cluster);
+    let client = &mut connect(port);
+    let jobs = String::from_iter((1..=3000).map(|n| format!(" job{n} data")));
+    pipeline(client, &[&format!("MSET{jobs}")]);
+    let reads_before = info_number(port, "store_reads");
+
+    let clean = "local deleted = 0
+        for n = 1, 3000 do
+            local job = 'job' .. n
+            for _, suffix in ipairs({'', ':a', ':b', ':c', ':d', ':e'}) do
+                deleted = deleted + redis.call('DEL', job .. suffix)
+            end
+        end
+        return deleted";
+    assert_eq!(call(client, &["EVAL", clean, "0"]), Reply::Integer(3000));
+    assert_eq!(pipeline(client, &["DBSIZE"]), Some(Reply::Integer(0)));
+
+    // A read fetches up to 256 of the 18,000 keys, and the server's own tasks read too.
+    let reads = info_number(port, "store_reads") - reads_before;
+    assert!(reads < 1000, "{reads} reads");
+}
+
 /// The first script guesses that the set is absent. The last one finds it among the changes of the
 /// transaction, and scans its stored members.
 #[test]

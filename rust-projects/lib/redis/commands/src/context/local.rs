@@ -13,6 +13,7 @@ use crate::clock::StoreTime;
 use crate::context::cursors::Cursors;
 use crate::context::eviction::{Eviction, Evictor, Growth, MemoryLimit, Reserve};
 use crate::context::messages::Message;
+use crate::context::random;
 use crate::context::recency::Recency;
 use crate::hash::hash;
 use crate::keyspace::{Column, KEY_OVERHEAD_BYTES, Metadata};
@@ -323,8 +324,7 @@ impl LocalState {
 
     /// Returns a pseudo-random number that depends on `seed` and on the number of earlier calls.
     pub(crate) fn random(&self, seed: u64) -> u64 {
-        let count = self.random_numbers.fetch_add(1, Ordering::Relaxed);
-        hash([seed, count].map(u64::to_le_bytes).as_flattened())
+        random::next(seed, &self.random_numbers)
     }
 }
 

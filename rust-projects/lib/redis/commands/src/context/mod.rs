@@ -7,6 +7,7 @@ pub(crate) mod key_entry;
 pub(crate) mod local;
 pub mod lookups;
 pub mod messages;
+pub(crate) mod random;
 mod recency;
 pub(crate) mod request_memory;
 pub(crate) mod staged;
@@ -22,7 +23,7 @@ use storage::{Batch, Limits, Reader};
 use crate::clock::{ABSOLUTE, StoreTime};
 use crate::error::{CommandResult, STRING_TOO_LONG, Stop, WRONG_TYPE, refuse};
 use crate::keyspace::{self, Database, Metadata};
-use crate::{LocalState, RequestMemory, Result};
+use crate::{LocalState, RandomNumbers, RequestMemory, Result};
 
 /// The input for the execution of a command: the data, the time, and the limits.
 #[derive(Clone, Copy)]
@@ -52,6 +53,8 @@ pub struct Context<'a> {
     pub database: Database,
     /// The state that the server keeps in memory for this data.
     pub local: &'a LocalState,
+    /// The request's own random numbers; `None` takes them from [`Context::local`].
+    pub random_numbers: Option<&'a RandomNumbers>,
 }
 
 impl Context<'_> {
@@ -97,8 +100,11 @@ impl Context<'_> {
     }
 
     /// Returns a pseudo-random number.
-    pub(crate) fn random(&self) -> u64 {
-        self.local.random(self.now.steady_ms)
+    pub fn random(&self) -> u64 {
+        match self.random_numbers {
+            Some(numbers) => numbers.next(),
+            None => self.local.random(self.now.steady_ms),
+        }
     }
 
     /// Returns true if `key` exists and has not expired.
@@ -190,6 +196,7 @@ impl<'a> Context<'a> {
             is_full: false,
             touches_keys: true,
             local,
+            random_numbers: None,
         }
     }
 }

@@ -77,8 +77,6 @@ pub struct Interpreter {
     limits: Cell<ScriptLimits>,
     /// Time that the scripts of the current request have taken.
     used: Cell<Duration>,
-    /// Number of scripts executed so far, for the seed of `math.random`.
-    runs: Cell<u64>,
 }
 
 /// The difference between a command such as EVAL and its variant that ends with `_RO`.
@@ -123,9 +121,14 @@ impl Scripts for Interpreter {
     ) -> commands::Result<Reply> {
         let pool = context.local.memory();
         let limits = self.limits.get();
+        let seed = context.random();
         let mut run_in_free_memory = || {
+            let context = Context {
+                random_numbers: Some(&commands::RandomNumbers::new(seed)),
+                ..*context
+            };
             self.limits.set(limits.within(pool));
-            self.run(args, context, batch)
+            self.run(args, &context, batch)
         };
 
         // Lua cannot ask for more memory while it runs, so the caches yield afterwards.
@@ -161,7 +164,6 @@ impl Interpreter {
             running: RunningScripts::default(),
             limits: Cell::default(),
             used: Cell::default(),
-            runs: Cell::default(),
         }
     }
 
@@ -220,19 +222,13 @@ impl Interpreter {
                 script: sandbox.compile(&script)?,
                 sha: &script.sha,
             };
-            sandbox.run(entry, [keys, values], self.next_seed(context), calls)
+            sandbox.run(entry, [keys, values], context.random(), calls)
         })?;
         if !is_cached {
             cache::add(context.reader, &script, Source::Eval, batch)?;
         }
         append_changes(changes, batch);
         Ok(reply)
-    }
-
-    /// Returns a seed for `math.random` that differs from that of the previous script.
-    fn next_seed(&self, context: &Context<'_>) -> u64 {
-        self.runs.update(|runs| runs + 1);
-        context.now.steady_ms.rotate_left(20) ^ self.runs.get()
     }
 
     /// Executes a subcommand of SCRIPT.

@@ -1,6 +1,5 @@
 //! A Lua state that compiles and runs scripts.
 
-use std::hash::{DefaultHasher, Hasher};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -201,11 +200,7 @@ impl Sandbox {
             } => (library, Some(position), name, Kind::Library),
         };
 
-        // Hash the seed, so that all its 64 bits affect the 32 of the generator.
-        let mut hasher = DefaultHasher::new();
-        hasher.write_u64(seed);
-        let random = Random::new(hasher.finish() as u32);
-
+        let random = Random::new(seed as u32);
         let script = || self.run.call((code, position));
         let (result, reply) = bridge::connect(&mut calls, guard, args, random, script);
 

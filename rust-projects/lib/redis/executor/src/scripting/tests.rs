@@ -32,6 +32,7 @@ fn is_stopped_by(reply: &str, limit: Limit) -> bool {
 struct Store {
     engine: MemoryEngine,
     scripts: Interpreter,
+    local: LocalState,
     is_full: bool,
 }
 
@@ -42,6 +43,7 @@ impl Store {
         Self {
             engine: MemoryEngine::new(),
             scripts,
+            local: LocalState::default(),
             is_full: false,
         }
     }
@@ -62,7 +64,8 @@ impl Store {
             memory: None,
             is_full: self.is_full,
             touches_keys: true,
-            local: &LocalState::default(),
+            local: &self.local,
+            random_numbers: None,
         };
         let mut batch = Batch::new();
         let reply = commands::execute(&Command::parse(&args).unwrap(), &context, &mut batch);

@@ -73,30 +73,34 @@ fn scan_with_large_values_respects_the_reply_size_limit() {
 #[test]
 fn batch_with_too_many_keys_is_refused() {
     let engine = shared_cluster().engine("many");
-    let too_many = |batch: &Batch| {
-        let error = engine.write(batch).unwrap_err();
-        assert!(
-            matches!(error, Error::TooManyKeys { max: 16_384 }),
-            "{error}"
-        );
-    };
-    too_many(&numbered(16_385));
+    let error = engine.write(&numbered(262_145)).unwrap_err();
+    assert!(
+        matches!(error, Error::TooManyKeys { max: 262_144 }),
+        "{error}"
+    );
     assert!(all(&engine).is_empty());
-    let low = KeyRange::half_open("", "a");
-    let high = KeyRange::half_open("a", "b");
-    for prefix in ["", "a"] {
+}
+
+#[test]
+fn keys_that_a_range_deletion_finds_count_towards_the_size_of_its_batch() {
+    let engine = shared_cluster().engine("ranges");
+    for prefix in ["a", "b"] {
         let mut batch = Batch::new();
-        for number in 0..9000_u32 {
-            let key = [prefix.as_bytes(), &number.to_be_bytes()].concat();
-            batch.put(key, "");
+        for number in 0..1100 {
+            batch.put(format!("{prefix}{number:4000}"), "");
         }
         engine.write(&batch).unwrap();
     }
     let count = || keys(&engine, &KeyRange::all(), Direction::Forward).len();
-    too_many(Batch::new().delete_range(KeyRange::all()).put("c", ""));
-    assert_eq!(count(), 18_000);
-    engine.write(Batch::new().delete_range(low)).unwrap();
-    engine.write(Batch::new().delete_range(high)).unwrap();
+
+    let both = engine.write(Batch::new().delete_range(KeyRange::all()).put("c", ""));
+    assert!(matches!(both, Err(Error::BatchTooLarge { .. })), "{both:?}");
+    assert_eq!(count(), 2200);
+
+    for prefix in [b"a", b"b"] {
+        let half = KeyRange::prefix(prefix);
+        engine.write(Batch::new().delete_range(half)).unwrap();
+    }
     assert_eq!(count(), 0);
 }
 

@@ -143,7 +143,7 @@ fn transaction_does_not_keep_keys_that_are_too_long() {
 }
 
 #[test]
-fn flushall_deletes_more_keys_than_one_transaction_holds() {
+fn large_flushall_deletes_its_keys_in_parts() {
     let cluster = TikvCluster::any_tikv(changing_regions());
     let (_server, port) = server(&cluster);
     let mut client = connect(port);
@@ -157,10 +157,12 @@ fn flushall_deletes_more_keys_than_one_transaction_holds() {
     }
 
     assert_eq!(call(&mut client, &["DBSIZE"]), Reply::Integer(17_000));
+    let before = info_number(port, "store_transactions");
     assert_eq!(
         pipeline(&mut client, &["FLUSHALL", "SET z 1", "DBSIZE"]),
         Some(Reply::Integer(1))
     );
+    assert!(info_number(port, "store_transactions") - before > 100);
 }
 
 #[test]

@@ -64,6 +64,7 @@ impl Store {
             is_full: self.is_full,
             touches_keys: true,
             local: &self.local,
+            random_numbers: None,
         };
         let mut batch = Batch::new();
         let reply = execute(&Command::parse(&args(words)).unwrap(), &context, &mut batch);

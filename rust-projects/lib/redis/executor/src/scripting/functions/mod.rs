@@ -79,7 +79,7 @@ impl Interpreter {
                 name: &function.name,
                 position: function.position,
             };
-            sandbox.run(entry, [keys, arguments], self.next_seed(context), calls)
+            sandbox.run(entry, [keys, arguments], context.random(), calls)
         })?;
 
         crate::scripting::append_changes(changes, batch);
