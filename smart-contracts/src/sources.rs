@@ -146,7 +146,8 @@ pub fn project(chain_id: u64, contracts: &[Deployed]) -> BTreeMap<String, String
 
         let Source { contract, .. } = source;
         let address = deployed.address;
-        commands += &format!("forge verify-contract {address} {path}:{contract} --chain {chain_id}");
+        commands +=
+            &format!("forge verify-contract {address} {path}:{contract} --chain {chain_id}");
         if !source.arguments.is_empty() {
             commands += &format!(" --constructor-args {}", source.arguments);
         }
@@ -163,7 +164,10 @@ pub fn project(chain_id: u64, contracts: &[Deployed]) -> BTreeMap<String, String
         commands.insert_str(0, "npm install\n");
     }
     files.insert("foundry.toml".to_owned(), foundry_toml());
-    files.insert("publish.sh".to_owned(), format!("{SCRIPT_HEADER}{commands}"));
+    files.insert(
+        "publish.sh".to_owned(),
+        format!("{SCRIPT_HEADER}{commands}"),
+    );
     files
 }
 

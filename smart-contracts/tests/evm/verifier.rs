@@ -9,7 +9,9 @@ use proof::solidity::{self, ExportError};
 use proof::verify::Proof;
 use smart_contracts::abi::{IVerifier, Verifier};
 use smart_contracts::evm::{CallError, Evm, Receipt};
-use smart_contracts::verifier::{MAX_INPUTS, MAX_TEMPLATE_INPUTS, VerifierError, creation_code, creation_code_of_0_4};
+use smart_contracts::verifier::{
+    MAX_INPUTS, MAX_TEMPLATE_INPUTS, VerifierError, creation_code, creation_code_of_0_4,
+};
 
 use crate::support::{
     ALICE, Prover, arbitrary, arbitrary_inputs, assert_reverts, new_chain, number, scalar_modulus,

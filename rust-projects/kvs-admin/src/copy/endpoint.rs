@@ -320,6 +320,29 @@ impl OpenEndpoint {
         Ok(losses)
     }
 
+    /// Works like [`Self::read`], for the pairs of a target that match `pattern`. Its other keys
+    /// may be in use.
+    pub(super) fn read_target(
+        &mut self,
+        pattern: &[u8],
+        take: Take<'_>,
+    ) -> Result<Losses, Failure> {
+        if let Self::Server(server) = self {
+            return server.read(pattern, take);
+        }
+
+        let glob = Pattern::new(pattern, Case::Sensitive);
+        let mut losses = self.read(&mut |pair| {
+            if glob.matches(&pair.key) {
+                take(pair)?;
+            }
+            Ok(())
+        })?;
+
+        losses.retain_keys(|key| glob.matches(key));
+        Ok(losses)
+    }
+
     /// Works like [`Self::read`], for the pairs that match `pattern`. Fails if this endpoint
     /// contains an unfinished copy, even if the marker does not match.
     fn read_matching(&mut self, pattern: &[u8], take: Take<'_>) -> Result<Losses, Failure> {

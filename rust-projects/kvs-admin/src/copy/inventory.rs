@@ -77,13 +77,17 @@ impl Inventory {
         self.keys.get(&name(pair))
     }
 
-    /// Reads all of `target`, and records which keys it has.
-    pub(super) fn look_up_in(&mut self, target: &mut OpenEndpoint) -> Result<(), Failure> {
+    /// Reads the keys of `target` that match `pattern`, and records which ones it has.
+    pub(super) fn look_up_in(
+        &mut self,
+        target: &mut OpenEndpoint,
+        pattern: &[u8],
+    ) -> Result<(), Failure> {
         for summary in self.keys.values_mut() {
             summary.is_in_target = false;
         }
 
-        target.read(&mut summariser("compare:", |name, copy| {
+        let mut compare = summariser("compare:", |name, copy| {
             // A key that only the target has gets no checksum, so it counts as a difference.
             let original = self.keys.entry(name).or_insert(Summary {
                 checksum: None,
@@ -93,7 +97,9 @@ impl Inventory {
             let copy_expiry = copy.expires_at_ms.unwrap_or(0);
             original.is_in_target = original.checksum == copy.checksum
                 && original_expiry.abs_diff(copy_expiry) <= TOLERANCE_MS;
-        }))?;
+        });
+        target.read_target(pattern, &mut compare)?;
+        drop(compare);
 
         self.keys.remove(&marker());
         Ok(())

@@ -67,7 +67,7 @@ pub(crate) struct Options {
     /// Endpoint to read
     #[arg(long, value_name = "ENDPOINT")]
     from: Endpoint,
-    /// Endpoint to write; must have no keys, unless you pass --replace
+    /// Endpoint to write; must have no keys, or none that --match selects, unless you pass --replace
     #[arg(long, value_name = "ENDPOINT")]
     to: Endpoint,
     /// Accept a target that has keys, and overwrite those that the source has too. A file is
@@ -311,7 +311,7 @@ fn copy_to_store(options: &Options) -> Result<Report, Failure> {
 
     target.upgrade()?;
     if was_resumed {
-        inventory.look_up_in(&mut target)?;
+        inventory.look_up_in(&mut target, selection.pattern)?;
     } else if !options.replace {
         let marker = serde_json::to_vec(&Marker { from, at }).expect("a marker is valid JSON");
         target.execute(&[vec!["SET".into(), MARKER_KEY.into(), marker.into()]])?;
@@ -407,10 +407,16 @@ fn check_target(target: &mut OpenEndpoint, options: &Options) -> Result<Option<M
     }
 
     if !options.replace {
-        let refusal =
-            format!("{to} already contains keys: choose an empty target, or pass --replace");
-        // The first key ends the read with this error, so only an empty target passes.
-        let unreadable = target.read(&mut |_| Err(Failure::Copy(refusal.clone())))?;
+        let refusal = if options.pattern.is_some() {
+            format!("{to} already contains keys that match: delete them, or pass --replace")
+        } else {
+            format!("{to} already contains keys: choose an empty target, or pass --replace")
+        };
+
+        // The first key ends the read with this error, so only a target without any passes.
+        let pattern = options.selection(SizeLimits::NONE).pattern;
+        let unreadable =
+            target.read_target(pattern, &mut |_| Err(Failure::Copy(refusal.clone())))?;
         if !unreadable.is_empty() {
             return Err(Failure::Copy(refusal));
         }
@@ -432,7 +438,7 @@ fn compare(
         (inventory, _) = Inventory::read(source, selection)?;
     }
 
-    inventory.look_up_in(target)?;
+    inventory.look_up_in(target, selection.pattern)?;
     inventory.forget_expiring_hashes(losses);
     inventory.into_ranges(source.now_ms()?)
 }

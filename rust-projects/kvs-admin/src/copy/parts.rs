@@ -7,7 +7,7 @@ use commands::Pair;
 use commands::rdb::{Stream, StreamId, Value};
 
 /// The weight at which a part is full. The servers accept several times as much in one
-/// transaction; the lowest limit is that of TiKV, 16,384 records.
+/// transaction; the lowest limit is that of TiKV, 8 MiB.
 pub(super) const PART_WEIGHT: usize = 512 << 10;
 /// The weight of an element in addition to its bytes. So a part has at most 1,024 elements.
 const ELEMENT_WEIGHT: usize = 512;

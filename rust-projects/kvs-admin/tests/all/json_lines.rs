@@ -100,6 +100,31 @@ fn pairs_travel_through_files_and_pipes_unchanged() {
 }
 
 #[test]
+fn matching_keys_are_copied_beside_others_and_verified() {
+    let dir = dir_with_input(&(line("a", "new") + &line("b", "new")));
+    let node = Node::start("");
+    node.ask("MSET b old c old");
+    let fill = format!("copy --from {} --to data", node.url);
+    assert_code(&shell(&dir, &fill), 0);
+
+    for target in [&node.url, "data"] {
+        let import = format!("copy --from in.jsonl --to {target} --match");
+        assert_refused(&shell(&dir, &format!("{import} b")), "keys that match");
+
+        let report = stdout(&shell(&dir, &format!("{import} a")));
+        assert!(report.contains("source and target are equal"), "{report}");
+
+        let export = stdout(&shell(&dir, &format!("copy --from {target} --to -")));
+        let mut lines = Vec::from_iter(export.split_inclusive('\n'));
+        lines.sort_unstable();
+        assert_eq!(
+            lines,
+            [line("a", "new"), line("b", "old"), line("c", "old")]
+        );
+    }
+}
+
+#[test]
 fn only_replace_overwrites_keys_and_only_matching_ones() {
     let dir = dir_with_input(&(line("a", "new") + &line("b", "new")));
     let node = Node::start("");

@@ -1,13 +1,14 @@
 // `produce PREFIX` adds jobs until its standard input ends, and prints the id of each acknowledged one.
-// `work` runs jobs, and prints the id of each finished one.
+// `work` runs jobs until its standard input ends, and prints the id of each finished one.
 // `schedule` adds a recurring job, and `move-schedulers` moves all of them to NEW_QUEUE, and prints the ids of overdue runs.
 // `count` prints the number of unfinished jobs.
-// QUEUE and NEW_QUEUE contain the options of a connection, as JSON.
+// QUEUE and NEW_QUEUE contain the options of a connection, as JSON. NAME is the queue's name.
 
 const { setTimeout } = require("node:timers/promises");
 const { Queue, Worker } = require("bullmq");
 
 const connection = JSON.parse(process.env.QUEUE);
+const NAME = process.env.NAME;
 const KINDS = {
   plain: {},
   delayed: { delay: 3000 },
@@ -36,7 +37,7 @@ async function run(job) {
 }
 
 async function moveSchedulers(queue) {
-  const target = new Queue("jobs", { connection: JSON.parse(process.env.NEW_QUEUE) });
+  const target = new Queue(NAME, { connection: JSON.parse(process.env.NEW_QUEUE) });
   for (const { key, name, pattern, template } of await queue.getJobSchedulers()) {
     await target.upsertJobScheduler(key, { pattern }, { name, ...template });
     const movedAt = Date.now();
@@ -60,8 +61,9 @@ const COMMANDS = {
 
 const [command, prefix] = process.argv.slice(2);
 if (command === "work") {
-  new Worker("jobs", run, { connection, concurrency: 8 }).on("completed", (job) => console.log(job.id));
+  const worker = new Worker(NAME, run, { connection, concurrency: 8 }).on("completed", (job) => console.log(job.id));
+  process.stdin.on("end", () => worker.close()).resume();
 } else {
-  const queue = new Queue("jobs", { connection });
+  const queue = new Queue(NAME, { connection });
   COMMANDS[command](queue, prefix).then(() => queue.close());
 }

@@ -31,3 +31,12 @@ fn busy_queue_moves_from_redis_to_a_cluster() {
     test_support::require("redis-server");
     run_script("move-queue", &["--backlog=50"]);
 }
+
+#[test]
+#[ignore = "needs BullMQ and redis-cli"]
+fn one_of_two_busy_queues_moves_to_a_second_cluster() {
+    test_support::require("redis-cli");
+    let admin = test_support::sibling_program(env!("CARGO_BIN_EXE_test-node"), "kvs-admin");
+    let admin = format!("--kvs-admin={}", admin.display());
+    run_script("shard-queues", &["--backlog=50", &admin]);
+}
