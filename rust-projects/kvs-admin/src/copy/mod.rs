@@ -67,7 +67,8 @@ pub(crate) struct Options {
     /// Endpoint to read
     #[arg(long, value_name = "ENDPOINT")]
     from: Endpoint,
-    /// Endpoint to write; must have no keys, or none that --match selects, unless you pass --replace
+    /// Endpoint to write; must have no keys, or none that --match selects, unless you pass
+    /// --replace
     #[arg(long, value_name = "ENDPOINT")]
     to: Endpoint,
     /// Accept a target that has keys, and overwrite those that the source has too. A file is

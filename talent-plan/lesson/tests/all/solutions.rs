@@ -62,7 +62,8 @@ struct Bug {
     language: Option<String>,
     /// The first stage that fails.
     stage: String,
-    /// True if an earlier stage can also find the bug, depending on which process wins an election.
+    /// True if an earlier stage can also find the bug, depending on which process wins an
+    /// election.
     #[serde(default)]
     may_fail_earlier: bool,
     file: String,

@@ -279,8 +279,8 @@ pub fn read_proof_words(bytes: &[u8]) -> Option<Proof> {
     })
 }
 
-/// Returns the data of a call of `verifyUnpacked`: the function selector, 8 words for the proof, and one
-/// word for each public input.
+/// Returns the data of a call of `verifyUnpacked`: the function selector, 8 words for the proof,
+/// and one word for each public input.
 #[must_use]
 pub fn calldata(proof: &Proof, inputs: &[Fr]) -> Vec<u8> {
     calldata_as(Abi::Reverting, proof, inputs)

@@ -7,7 +7,8 @@
 //!
 //! A number is a string (decimal, or with the prefix `0x`, `0o` or `0b`), a JSON integer
 //! below 2^64, a whole float below 2^53 such as `200.0`, `true` or `false`. A minus sign makes it
-//! `r` minus the number. A number that is not below r is refused, while snarkjs reduces it. Lists are flattened in order. A repeated name is refused.
+//! `r` minus the number. A number that is not below r is refused, while snarkjs reduces it. Lists
+//! are flattened in order. A repeated name is refused.
 //!
 //! A bus is an object, or a list of its numbers. The fields of an object become signals with names
 //! such as `points[1].x`.
