@@ -39,10 +39,13 @@ def argument_parser(description):
     return parser
 
 
-def call(address, command):
+def call(address, command, password=None):
     """Returns the beginning of the reply to `command`, or "" if the server does not answer."""
     host, port = address.split(":")
     with contextlib.suppress(OSError), socket.create_connection((host, port), 10) as connection:
+        if password:
+            connection.sendall(f"AUTH {password}\r\n".encode())
+            connection.recv(65536)
         connection.sendall(f"{command}\r\n".encode())
         return connection.recv(65536).decode(errors="replace")
     return ""
@@ -122,8 +125,8 @@ class Machine:
         self.processes = [self.run.start(*program) for program in self.programs]
 
 
-def wait_for_writes(address):
-    until(f"{address} accepts a write", lambda: call(address, "SET ready 1") == "+OK\r\n")
+def wait_for_writes(address, password=None):
+    until(f"{address} accepts a write", lambda: call(address, "SET ready 1", password) == "+OK\r\n")
 
 
 def start_server(program, machine, name, *options):
@@ -140,7 +143,7 @@ def require_binary(path):
         sys.exit(f"{path} does not exist: run `cargo build --release --bin {Path(path).name}`")
 
 
-def start_nodes(program, machines, *common_options):
+def start_nodes(program, machines, *common_options, password=None):
     """Starts kvs-node on each machine. Returns the addresses for Redis clients and for TiKV clients."""
     require_binary(program)
 
@@ -153,7 +156,7 @@ def start_nodes(program, machines, *common_options):
         options = [f"--addr={address}", f"--peer-addr={peer}", f"--peer={members}", f"--token-file={token}", *common_options]
         machine.start(f"node-{id}", program, "run", f"--id={id}", f"--data-dir={machine.run.dir}/node-{id}", *options)
     for address in addresses:
-        wait_for_writes(address)
+        wait_for_writes(address, password)
     return addresses, peers
 
 
