@@ -41,6 +41,7 @@ fn commands_in_docs_tour_md_print_the_documented_output() {
 }
 
 #[test]
+#[ignore = "needs redis-cli"]
 fn quick_start_commands_print_the_output_in_the_readme() {
     let mut steps = session(README, MARKER, "$ ");
     assert!(steps.len() > 1, "the quick start was not found: {steps:?}");

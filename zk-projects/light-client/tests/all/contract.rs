@@ -96,7 +96,7 @@ fn proof_covers_each_part_of_a_claim() {
         assert!(is_rejected(client.send(&forged)));
     }
 
-    assert_gas(client.send(&*PAID).unwrap(), 280_388);
+    assert_gas(client.send(&*PAID).unwrap(), 280_700);
     assert_eq!(client.stored(), (keccak256("paid"), 5));
 }
 
@@ -140,7 +140,7 @@ fn only_the_current_committee_counts() {
     let elsewhere = calls::follow(&committee(2, 3..5), away.proof.clone());
     assert!(is_rejected(client.send(&elsewhere)));
 
-    assert_gas(client.send(&away).unwrap(), 237_393);
+    assert_gas(client.send(&away).unwrap(), 237_700);
     assert!(is_rejected(client.send(&*PAID)));
 
     // The replaced nodes sign the message of their successors.

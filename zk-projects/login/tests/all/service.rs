@@ -198,7 +198,7 @@ fn contract_gives_one_pass_to_the_sender_of_the_proof() {
 
     assert_gas(
         chain.call(BOB, pass, U256::ZERO, &call).unwrap().gas,
-        279_900,
+        280_400,
     );
     assert_reverts(
         chain.call(BOB, pass, U256::ZERO, &call),

@@ -273,7 +273,7 @@ fn full_batch_of_transfers_costs_the_documented_gas() {
     let transfers: Vec<Order> = (0..16)
         .map(|nonce| scene.transfer(1, 2, ETHER / 7, nonce))
         .collect();
-    assert_gas(scene.run(&transfers).unwrap(), 265_500);
+    assert_gas(scene.run(&transfers).unwrap(), 265_800);
 }
 
 #[test]

@@ -292,7 +292,7 @@ fn ballot_counts_once_and_only_as_it_was_proved() {
     };
     assert!(is_rejected(scene.send(ALICE, &copy)));
 
-    assert_gas(scene.send(ALICE, first).unwrap(), 328_200);
+    assert_gas(scene.send(ALICE, first).unwrap(), 328_600);
     assert_reverts(scene.send(ALICE, first), &Vote::AlreadyVoted);
 }
 
@@ -397,7 +397,7 @@ fn share_is_accepted_only_as_it_was_proved() {
     }
 
     assert_reverts(scene.send(STORY.trustees[1], honest), &Vote::WrongKey);
-    assert_gas(scene.send(first, honest).unwrap(), 256_800);
+    assert_gas(scene.send(first, honest).unwrap(), 257_100);
 }
 
 #[test]

@@ -262,6 +262,8 @@ fn call(connection: &mut Connection, request: &str) -> Result<Reply, Failure> {
             Some("BUSY") => Failure::Rejected("BUSY"),
             Some("CLUSTERDOWN") => Failure::Rejected("CLUSTERDOWN"),
             Some("UNKNOWN") => Failure::Unknown,
+            // Several outages in a row can use up the time of a long read.
+            _ if text.contains("would read for more than") => Failure::Rejected("timeout"),
             _ => Failure::Invalid(text.to_string()),
         }),
         Ok(reply) => Ok(reply),
