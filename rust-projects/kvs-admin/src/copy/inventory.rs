@@ -129,7 +129,7 @@ impl Inventory {
                     continue;
                 }
                 return Err(Failure::Copy(format!(
-                    "the key {} differs between source and target, probably because a client has written it: stop all clients, empty the target, and copy again",
+                    "the key {} differs between source and target, probably because a client has written it: stop its clients, delete the copied keys from the target, and copy again",
                     name()
                 )));
             };
