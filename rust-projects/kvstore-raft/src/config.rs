@@ -250,8 +250,13 @@ pub struct TikvOptions {
     pub split_interval_ms: Option<u64>,
     /// For tests of TiKV clients: drop the protections that TiKV lacks, and inject the faults that
     /// FILE lists (see docs/testing.md). Careless clients can then lose data
-    #[arg(long, value_name = "FILE", require_equals = true)]
-    #[arg(help_heading = "Testing TiKV clients")]
+    #[arg(
+        long,
+        value_name = "FILE",
+        require_equals = true,
+        hide = true,
+        hide_env = true
+    )]
     pub imitate_tikv: Option<Option<PathBuf>>,
 }
 

@@ -159,7 +159,7 @@ pub enum Error {
     /// The engine keeps its data in a cluster, so it cannot open a directory. Pass the cluster's
     /// address if the program accepts addresses.
     #[error(
-        "engine `{engine}` keeps its data in a cluster, not in a directory: programs that support it accept an address, such as `--store tikv://127.0.0.1:2379`"
+        "engine `{engine}` does not keep its data in a directory: for a cluster, pass an address, such as `--store tikv://127.0.0.1:2379`"
     )]
     NoDirectory {
         /// The engine.

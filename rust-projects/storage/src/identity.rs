@@ -82,11 +82,11 @@ impl Identity {
     }
 
     /// Returns the engine to open `dir` with: `wanted` if given, else the owner of the data in
-    /// `dir`, else [`EngineKind::Kvs`]. [`EngineKind::Memory`] ignores the directory.
+    /// `dir`, else [`EngineKind::Kvs`].
     ///
     /// # Errors
     /// [`Error::WrongEngine`] when the data belongs to another engine than `wanted`;
-    /// [`Error::NoDirectory`] for [`EngineKind::Tikv`]; otherwise as [`Identity::read_engine`].
+    /// [`Error::NoDirectory`] for an engine without one; otherwise as [`Identity::read_engine`].
     pub fn choose(
         files: &dyn FileSystem,
         dir: &Path,
@@ -94,8 +94,9 @@ impl Identity {
     ) -> Result<EngineKind> {
         let found = Self::read_engine(files, dir)?;
         match (wanted, found) {
-            (Some(EngineKind::Memory), _) => Ok(EngineKind::Memory),
-            (Some(engine @ EngineKind::Tikv), _) => Err(Error::NoDirectory { engine }),
+            (Some(engine @ (EngineKind::Memory | EngineKind::Tikv)), _) => {
+                Err(Error::NoDirectory { engine })
+            }
             (Some(wanted), Some(found)) if wanted != found => Err(Error::WrongEngine {
                 dir: dir.to_owned(),
                 found,
@@ -220,9 +221,6 @@ mod tests {
         }
         let error = choose(Some(EngineKind::Kvs)).unwrap_err();
         assert!(matches!(error, Error::WrongEngine { .. }), "{error}");
-        // The memory engine does not use the directory, so existing data is no obstacle.
-        let memory = choose(Some(EngineKind::Memory));
-        assert_eq!(memory.unwrap(), EngineKind::Memory);
     }
 
     #[test]

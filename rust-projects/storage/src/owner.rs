@@ -14,14 +14,13 @@ pub enum EngineKind {
     Fjall,
     /// The engine in memory, which has no directory.
     Memory,
-    /// A cluster that speaks TiKV's protocol. It has an address and no directory, so it is not in
-    /// [`EngineKind::ALL`].
+    /// A cluster that speaks TiKV's protocol. It has an address and no directory.
     Tikv,
 }
 
 impl EngineKind {
     /// Every kind that can be chosen for a directory, in the order in which help texts list them.
-    pub const ALL: [Self; 4] = [Self::Kvs, Self::Sled, Self::Fjall, Self::Memory];
+    pub const ALL: [Self; 3] = [Self::Kvs, Self::Sled, Self::Fjall];
 
     /// Returns the name used in flags and in the identity file.
     pub fn name(self) -> &'static str {
@@ -49,7 +48,7 @@ impl FromStr for EngineKind {
         Self::ALL
             .into_iter()
             .find(|kind| kind.name() == name)
-            .ok_or_else(|| format!("unknown engine `{name}`: use kvs, sled, fjall or memory"))
+            .ok_or_else(|| format!("unknown engine `{name}`: use kvs, sled or fjall"))
     }
 }
 

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::thread;
 use std::time::Duration;
 
-use clap::builder::{PossibleValuesParser, TypedValueParser};
+use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Parser, ValueEnum};
 use executor::Budget;
 use storage::{EngineKind, Limits, SyncPolicy};
@@ -37,7 +37,7 @@ type StoreAddress = String;
 #[command(args_override_self = true)]
 // `parse_args` translates `tls-ca-cert-file`, because its meaning depends on `tls-auth-clients`.
 #[command(mut_arg("client_tls_ca", |option| option.alias(None)))]
-#[command(mut_args = add_tls_alias, mut_arg("addr", without_default))]
+#[command(mut_arg("addr", without_default))]
 pub struct Args {
     /// Options for Redis clients.
     #[command(flatten)]
@@ -125,15 +125,6 @@ pub enum Sync {
     Never,
 }
 
-/// Lets `--tls-cert` stand for `--client-tls-cert`, and so on: this program has no peers.
-fn add_tls_alias(option: clap::Arg) -> clap::Arg {
-    let short = option
-        .get_long()
-        .and_then(|long| long.strip_prefix("client-"))
-        .map(str::to_owned);
-    option.visible_aliases(short)
-}
-
 /// Leaves the default of `--addr` to [`parse_args`](super::parse_args), because it depends on the
 /// directives of Redis.
 fn without_default(addr: clap::Arg) -> clap::Arg {
@@ -144,8 +135,14 @@ fn without_default(addr: clap::Arg) -> clap::Arg {
 }
 
 fn engine_parser() -> impl TypedValueParser<Value = EngineKind> {
-    PossibleValuesParser::new(EngineKind::ALL.map(EngineKind::name))
-        .try_map(|name| name.parse::<EngineKind>())
+    let engines = EngineKind::ALL.map(|engine| PossibleValue::new(engine.name()));
+    // Release 0.4 had this engine, so its users get advice instead of the list.
+    let removed = PossibleValue::new("memory").hide(true);
+
+    PossibleValuesParser::new(engines.into_iter().chain([removed])).try_map(|name| {
+        name.parse::<EngineKind>()
+            .map_err(|_| "this engine was removed: use `--sync never` and a temporary --data-dir")
+    })
 }
 
 /// The validated configuration of a server.

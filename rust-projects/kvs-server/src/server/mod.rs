@@ -128,7 +128,7 @@ pub fn run(config: &Config) -> Result<(), ServerError> {
     if config.store.is_some() {
         return run_on::<remote::Store>(config);
     }
-    if config.engine != Some(EngineKind::Memory) && storage::belongs_to_node(&config.data_dir) {
+    if storage::belongs_to_node(&config.data_dir) {
         return Err(ServerError::NodeDirectory(config.data_dir.clone()));
     }
     run_on::<local::Store>(config)

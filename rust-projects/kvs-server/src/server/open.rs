@@ -9,8 +9,7 @@ use storage::file::RealFs;
 use storage::kvs::{self, LogEngine, Recovery};
 use storage::pool::Reservation;
 use storage::{
-    Checkpoint, Direction, Durability, EngineKind, Error, Identity, KeyRange, MemoryEngine,
-    SledEngine,
+    Checkpoint, Direction, Durability, EngineKind, Error, Identity, KeyRange, SledEngine,
 };
 
 use super::{Config, ServerError};
@@ -33,20 +32,16 @@ pub(crate) fn open(
     dir: &Path,
     options: kvs::Options,
 ) -> Result<OpenEngine, ServerError> {
-    if !matches!(engine, Some(EngineKind::Memory | EngineKind::Tikv)) {
-        RealFs.create_own_dir(dir)?;
-    }
+    RealFs.create_own_dir(dir)?;
     let engine = Identity::choose(&RealFs, dir, engine)?;
     let opened = open_engine(engine, dir, options)?;
 
     // This must precede the first write: a milestone refuses a directory with any key of ours.
     commands::keyspace::check_format(opened.engine.latest())?;
 
-    if engine != EngineKind::Memory {
-        Identity::upgrade(&RealFs, dir)?;
-        if let Some(warning) = RealFs.access_warning(dir) {
-            tracing::warn!("{warning}");
-        }
+    Identity::upgrade(&RealFs, dir)?;
+    if let Some(warning) = RealFs.access_warning(dir) {
+        tracing::warn!("{warning}");
     }
     Ok(opened)
 }
@@ -105,13 +100,7 @@ fn open_engine(
                 stats: Box::new(|| None),
             })
         }
-        EngineKind::Memory => Ok(OpenEngine {
-            engine: Arc::new(MemoryEngine::new()),
-            stats: Box::new(|| None),
-            checkpoint: None,
-            memory: None,
-        }),
-        engine @ EngineKind::Tikv => Err(Error::NoDirectory { engine }.into()),
+        EngineKind::Memory | EngineKind::Tikv => Err(Error::NoDirectory { engine }.into()),
     }
 }
 
@@ -122,7 +111,7 @@ pub(super) fn refuse_to_hide_redis_data(
     config: &Config,
 ) -> Result<(), ServerError> {
     let mut keys = engine.scan_keys(&KeyRange::all(), Direction::Forward);
-    if engine.kind() == EngineKind::Memory || engine.applied() > 0 || keys.next().is_some() {
+    if engine.applied() > 0 || keys.next().is_some() {
         return Ok(());
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use test_support::{Server, check_client_memory_budget, memory_bytes, size, skip, wait_until};
 
-use crate::harness::{in_memory, on_disk, start_with_password};
+use crate::harness::{on_disk, start_with_password, without_sync};
 
 fn is_alive(server: &Server) {
     let mut raw = server.raw();
@@ -20,7 +20,7 @@ fn resident_bytes(server: &Server) -> u64 {
 
 #[test]
 fn malformed_frames_get_an_error_and_end_the_connection() {
-    let (server, _dir) = in_memory(&[]);
+    let (server, _dir) = without_sync(&[]);
     for frame in [
         &b"*x\r\n"[..],
         b"*1\r\n:1\r\n",
@@ -48,7 +48,7 @@ fn malformed_frames_get_an_error_and_end_the_connection() {
 
 #[test]
 fn commands_in_an_http_request_are_not_executed() {
-    let (server, _dir) = in_memory(&[]);
+    let (server, _dir) = without_sync(&[]);
     for head in [
         "POST / HTTP/1.1",
         "SET /k HTTP/1.1\r\nHost: localhost",
@@ -69,7 +69,7 @@ fn commands_in_an_http_request_are_not_executed() {
 
 #[test]
 fn too_long_value_is_refused_before_it_is_received() {
-    let (server, _dir) = in_memory(&["--max-value-bytes", "100000"]);
+    let (server, _dir) = without_sync(&["--max-value-bytes", "100000"]);
     let mut raw = server.raw();
     raw.set_large(100_000);
     raw.send(b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$100001\r\n");
@@ -100,7 +100,7 @@ fn before_authentication_only_small_requests_are_read() {
 
 #[test]
 fn length_announced_by_a_request_allocates_no_memory() {
-    let (server, _dir) = in_memory(&[]);
+    let (server, _dir) = without_sync(&[]);
     let before = resident_bytes(&server);
     let half_open: Vec<_> = (0..100)
         .map(|_| {
@@ -120,7 +120,7 @@ fn length_announced_by_a_request_allocates_no_memory() {
 
 #[test]
 fn slow_senders_do_not_delay_other_clients() {
-    let (server, _dir) = in_memory(&[]);
+    let (server, _dir) = without_sync(&[]);
     let mut slow: Vec<_> = (0..50).map(|_| server.raw()).collect();
     for byte in b"*2\r\n$3\r\nGET\r\n$1\r\nk\r" {
         for raw in &mut slow {
@@ -135,7 +135,7 @@ fn slow_senders_do_not_delay_other_clients() {
 
 #[test]
 fn unread_replies_use_only_limited_memory_in_the_server() {
-    let (server, _dir) = in_memory(&[]);
+    let (server, _dir) = without_sync(&[]);
     let mut raw = server.raw();
     raw.set_large(100_000);
     let before = resident_bytes(&server);
@@ -157,13 +157,13 @@ fn unread_replies_use_only_limited_memory_in_the_server() {
 #[test]
 #[ignore = "slow"]
 fn all_clients_share_one_memory_budget() {
-    let (server, _dir) = in_memory(&["--max-client-memory-mib", "16"]);
+    let (server, _dir) = without_sync(&["--max-client-memory-mib", "16"]);
     check_client_memory_budget(server.addr.port(), server.process.id());
 }
 
 #[test]
 fn watched_keys_count_towards_the_memory_budget() {
-    let (server, _dir) = in_memory(&[]);
+    let (server, _dir) = without_sync(&[]);
     let mut raw = server.raw();
     for key in 0..100 {
         raw.ask(format!("WATCH {key:0>10000}\r\n").as_bytes(), b"+OK\r\n");
@@ -173,7 +173,7 @@ fn watched_keys_count_towards_the_memory_budget() {
 
 #[test]
 fn changes_of_a_transaction_must_fit_into_the_memory_budget() {
-    let (server, _dir) = in_memory(&["--max-client-memory-mib", "16"]);
+    let (server, _dir) = without_sync(&["--max-client-memory-mib", "16"]);
     let mut raw = server.raw();
     raw.set_large(1 << 20);
 
@@ -185,7 +185,7 @@ fn changes_of_a_transaction_must_fit_into_the_memory_budget() {
 
 #[test]
 fn idle_server_returns_the_memory_of_a_large_request() {
-    let (server, _dir) = in_memory(&[]);
+    let (server, _dir) = without_sync(&[]);
     let before = resident_bytes(&server);
 
     let mut raw = server.raw();
@@ -213,7 +213,7 @@ fn getrange_reply_does_not_keep_the_whole_value_in_memory() {
 #[test]
 fn size_of_a_reply_with_many_values_is_limited() {
     // The limit on a reply is half of the memory budget plus 1 MiB.
-    let (server, _dir) = in_memory(&["--max-client-memory-mib", "126"]);
+    let (server, _dir) = without_sync(&["--max-client-memory-mib", "126"]);
     let mut raw = server.raw();
     raw.set_large(1_000_000);
     let before = memory_bytes(server.process.id(), "VmHWM");
@@ -236,7 +236,7 @@ fn size_of_a_reply_with_many_values_is_limited() {
 
 #[test]
 fn value_cannot_grow_beyond_the_limit_on_a_reply() {
-    let (server, _dir) = in_memory(&["--max-client-memory-mib", "126"]);
+    let (server, _dir) = without_sync(&["--max-client-memory-mib", "126"]);
     let mut raw = server.raw();
     raw.send(b"SETRANGE k 67108863 x\r\nAPPEND k y\r\n");
     raw.expect(b":67108864\r\n-ERR string exceeds maximum allowed size");
@@ -258,7 +258,7 @@ fn idle_connections_take_little_memory() {
         };
         setrlimit(Resource::Nofile, raised).unwrap();
     }
-    let (server, _dir) = in_memory(&["--max-memory=256mb", "--max-connections=10200"]);
+    let (server, _dir) = without_sync(&["--max-memory=256mb", "--max-connections=10200"]);
 
     // Each connection sends one command first, so that it has used buffers, which it must release.
     // They send one after another: requests that wait together need memory too, which the allocator

@@ -4,11 +4,11 @@ use std::process::Command;
 
 use test_support::{stderr, stdout};
 
-use crate::harness::{CLIENT, client, in_memory};
+use crate::harness::{CLIENT, client, without_sync};
 
 #[test]
 fn scan_prints_keys_up_to_a_limit() {
-    let (server, _dir) = in_memory(&[]);
+    let (server, _dir) = without_sync(&[]);
     server.play("a1 MSET user:1 v user:2 v user:3 v other v");
     let lines = |args: &[&str]| {
         let output = client(&server, args);
@@ -26,7 +26,7 @@ fn scan_prints_keys_up_to_a_limit() {
 #[test]
 #[ignore = "needs script"]
 fn control_characters_are_escaped_only_for_a_terminal() {
-    let (server, _dir) = in_memory(&[]);
+    let (server, _dir) = without_sync(&[]);
     let value = b"\x1b[2J\xc2\x9b\xff caf\xc3\xa9";
     server.connect().call(&[b"SET", b"k", value]).unwrap();
     assert_eq!(

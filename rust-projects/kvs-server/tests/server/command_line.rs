@@ -8,7 +8,7 @@ use std::process::{Command, Output};
 
 use test_support::{Process, Server, assert_failure, private_file, stderr, stdout, until};
 
-use crate::harness::{CLIENT, SERVER, client, command, engines, in_memory, on_disk, run, start};
+use crate::harness::{CLIENT, SERVER, client, command, engines, on_disk, run, start, without_sync};
 
 fn server(flags: &[&str]) -> Output {
     Command::new(SERVER).args(flags).output().unwrap()
@@ -53,7 +53,9 @@ fn server_exits_after_an_error_even_if_stderr_is_blocked() {
 #[test]
 fn server_answers_and_stops_even_if_stderr_is_blocked() {
     let port = format!("--port={}", test_support::free_ports(1).start);
-    let (mut process, _unread) = start_with_blocked_output(&[&port, "--engine=memory"]);
+    let dir = tempfile::tempdir().unwrap();
+    let data_dir = format!("--data-dir={}", dir.path().display());
+    let (mut process, _unread) = start_with_blocked_output(&[&port, &data_dir]);
     let answers = || bare_client(&["get", "key", &port]).status.success();
     until("the server answers", || answers().then_some(()));
     assert!(process.terminate().unwrap().success());
@@ -113,8 +115,17 @@ fn invalid_command_line_exits_with_code_2_and_a_reason() {
 
 #[test]
 fn a_public_address_without_a_password_is_refused() {
-    let output = server(&["--addr", "0.0.0.0:0", "--engine", "memory"]);
+    let output = server(&["--addr", "0.0.0.0:0"]);
     assert_failure(&output, 2, "--password-file");
+}
+
+#[test]
+fn removed_options_name_their_replacement() {
+    assert_failure(&server(&["--engine", "memory"]), 2, "--sync never");
+    for file in ["cert", "key", "ca"] {
+        let output = server(&[&format!("--tls-{file}"), "file"]);
+        assert_failure(&output, 2, &format!("--client-tls-{file}"));
+    }
 }
 
 #[test]
@@ -144,7 +155,7 @@ fn log_has_version_address_engine_directory_and_sync_policy() {
 
 #[test]
 fn error_says_which_port_is_in_use() {
-    let (first, _dir) = in_memory(&[]);
+    let (first, _dir) = without_sync(&[]);
     let addr = first.addr.to_string();
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().to_str().unwrap();
@@ -212,14 +223,14 @@ fn missing_feature_is_refused_with_the_command_that_builds_it() {
 #[test]
 fn port_replaces_the_port_of_the_address() {
     let port = test_support::free_ports(1).start.to_string();
-    let (server, _dir) = in_memory(&["--port", &port]);
+    let (server, _dir) = without_sync(&["--port", &port]);
     bare_client(&["set", "key", "value", "--port", &port]);
     assert_eq!(server.keys(), 1);
 }
 
 #[test]
 fn client_output_and_exit_codes_match_the_talent_plan_course() {
-    let (server, _dir) = in_memory(&[]);
+    let (server, _dir) = without_sync(&[]);
     let set = client(&server, &["set", "key", "value"]);
     assert!(set.status.success() && set.stdout.is_empty() && set.stderr.is_empty());
     assert_eq!(stdout(&client(&server, &["get", "key"])), "value\n");
@@ -290,7 +301,7 @@ fn data_directory_that_another_user_has_prepared_is_refused() {
 
 #[test]
 fn keyspace_events_can_be_turned_on_at_the_start() {
-    let (server, _dir) = in_memory(&["--notify-keyspace-events=K$"]);
+    let (server, _dir) = without_sync(&["--notify-keyspace-events=K$"]);
     server.play(
         "
         a1 SUBSCRIBE __keyspace@0__:route => ...

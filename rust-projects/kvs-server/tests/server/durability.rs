@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use resp::{Client, Reply};
 use test_support::{Server, Signal, call, number, size, until, wait_until};
 
-use crate::harness::{SERVER, command, engines, in_memory, kill_under_load, on_disk, start};
+use crate::harness::{SERVER, command, engines, kill_under_load, on_disk, start, without_sync};
 
 #[test]
 fn concurrent_increments_are_exact_and_share_syncs() {
@@ -101,7 +101,7 @@ fn sigterm_and_ctrl_c_finish_requests_and_keep_all_data() {
 
 #[test]
 fn client_that_reads_no_replies_does_not_delay_the_shutdown() {
-    let (mut server, _dir) = in_memory(&[]);
+    let (mut server, _dir) = without_sync(&[]);
     let mut raw = server.raw();
     raw.set_large(1_000_000);
     // Request more data than the sockets' buffers can hold.

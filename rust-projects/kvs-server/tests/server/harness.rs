@@ -40,9 +40,9 @@ pub(crate) fn on_disk(flags: &[&str]) -> (Server, TempDir) {
     (start(dir.path(), flags), dir)
 }
 
-/// Does the same as [`on_disk`], with the in-memory engine.
-pub(crate) fn in_memory(flags: &[&str]) -> (Server, TempDir) {
-    on_disk(&[&["--engine=memory"], flags].concat())
+/// Does the same as [`on_disk`], without waiting for fsync.
+pub(crate) fn without_sync(flags: &[&str]) -> (Server, TempDir) {
+    on_disk(&[&["--sync=never"], flags].concat())
 }
 
 /// Starts a server that requires the password `s3cret`, from the file `password` in the directory.

@@ -9,7 +9,7 @@ use test_support::{
     Process, RawConnection, Server, ask, call, connect, http_get, monitoring, number,
 };
 
-use crate::harness::{SERVER, command, in_memory, on_disk, start_with_password};
+use crate::harness::{SERVER, command, on_disk, start_with_password, without_sync};
 
 const ALERTS: &str = include_str!("../../../../packaging/prometheus-alerts.yml");
 const DASHBOARD: &str = include_str!("../../../../packaging/grafana-dashboard.json");
@@ -22,20 +22,20 @@ fn metrics_port(server: &Server) -> u16 {
 
 #[test]
 fn client_reply_suppresses_only_the_chosen_replies() {
-    let (server, _dir) = in_memory(&[]);
+    let (server, _dir) = without_sync(&[]);
     client_commands::check_reply_modes(server.addr.port());
 }
 
 #[test]
 #[ignore = "slow"]
 fn slow_scripts_of_a_closed_connection_are_dropped() {
-    let (server, _dir) = in_memory(&[]);
+    let (server, _dir) = without_sync(&[]);
     client_commands::check_scripts_of_closed_connection(server.addr.port());
 }
 
 #[test]
 fn listed_connection_can_be_killed() {
-    let (server, _dir) = in_memory(&[]);
+    let (server, _dir) = without_sync(&[]);
     let port = server.addr.port();
     let mut operator = connect(port);
     let mut worker = connect(port);
@@ -74,7 +74,7 @@ fn listed_connection_can_be_killed() {
 
 #[test]
 fn slowlog_keeps_the_latest_slow_commands() {
-    let (server, _dir) = in_memory(&["--slowlog-log-slower-than=0", "--slowlog-max-len=100"]);
+    let (server, _dir) = without_sync(&["--slowlog-log-slower-than=0", "--slowlog-max-len=100"]);
     let port = server.addr.port();
     ask(port, &["SET", "long", &"x".repeat(200)]);
     exchange(port, "AUTH s3cret\nAUHT s3cret\nQUIT\n");
@@ -93,7 +93,7 @@ fn slowlog_keeps_the_latest_slow_commands() {
 
 #[test]
 fn monitor_shows_commands_without_passwords() {
-    let (server, _dir) = in_memory(&[]);
+    let (server, _dir) = without_sync(&[]);
     let port = server.addr.port();
     let mut monitor = connect(port);
     assert_eq!(call(&mut monitor, &["MONITOR"]), Reply::OK);
@@ -129,7 +129,7 @@ fn wrong_passwords_are_counted_and_logged() {
 
 #[test]
 fn sighup_is_ignored_and_sigterm_is_logged() {
-    let (mut server, _dir) = in_memory(&[]);
+    let (mut server, _dir) = without_sync(&[]);
     assert!(server.process.signal(test_support::Signal::HUP));
     assert_eq!(server.keys(), 0);
     assert!(server.terminate().success());
@@ -164,7 +164,7 @@ fn alerts_fire_before_writes_are_rejected() {
 
 #[test]
 fn metrics_port_refuses_web_pages_and_invalid_requests() {
-    let (server, _dir) = in_memory(&["--metrics-addr=127.0.0.1:0"]);
+    let (server, _dir) = without_sync(&["--metrics-addr=127.0.0.1:0"]);
     for (request, status) in [
         ("GET /healthz?x HTTP/1.1\r\nHost: localhost", "200"),
         ("GET /metrics HTTP/1.1\r\nHost: example.com", "403"),
@@ -182,7 +182,7 @@ fn metrics_port_refuses_web_pages_and_invalid_requests() {
 
 #[test]
 fn idle_connections_do_not_block_the_metrics_port() {
-    let (server, _dir) = in_memory(&["--metrics-addr=127.0.0.1:0"]);
+    let (server, _dir) = without_sync(&["--metrics-addr=127.0.0.1:0"]);
     let addr = ("127.0.0.1", metrics_port(&server));
     let connect = |_| RawConnection::open(metrics_port(&server));
     let _before: Vec<_> = (0..300).map(connect).collect();
@@ -246,7 +246,7 @@ fn info_has_each_field_of_redis_unless_it_is_listed_as_absent() {
 
 #[test]
 fn info_counts_errors_subscribers_and_watchers() {
-    let (server, _dir) = in_memory(&[]);
+    let (server, _dir) = without_sync(&[]);
     let port = server.addr.port();
     let [mut app, mut subscriber] = [(); 2].map(|()| connect(port));
     call(&mut subscriber, &["PSUBSCRIBE", "news.*"]);
@@ -292,7 +292,7 @@ fn public_address_without_a_password_is_served_with_a_warning() {
 #[test]
 fn server_is_a_redis_cluster_in_all_replies_or_in_none() {
     for flags in [&[][..], &["--emulate-cluster"]] {
-        let (server, _dir) = in_memory(flags);
+        let (server, _dir) = without_sync(flags);
         let replies = exchange(
             server.addr.port(),
             "HELLO\nINFO\nCONFIG GET cluster-enabled\nCLUSTER INFO\nQUIT\n",

@@ -13,7 +13,7 @@ use test_support::certificates::Authority;
 use test_support::client_commands::exchange;
 use test_support::{Process, Server, ask, free_ports, http_get, private_file, stderr, until};
 
-use crate::harness::{CLIENT, SERVER, command, in_memory, on_disk, run, start};
+use crate::harness::{CLIENT, SERVER, command, on_disk, run, start, without_sync};
 
 fn can_write(dir: &Path, options: &str) -> bool {
     let output = run(CLIENT, dir, &format!("set a 1 {options}"));
@@ -41,7 +41,7 @@ fn users_are_enforced_and_survive_a_crash_but_settings_do_not() {
 
 #[test]
 fn sort_and_georadius_reach_only_the_keys_of_their_user() {
-    let (server, _dir) = in_memory(&[]);
+    let (server, _dir) = without_sync(&[]);
     play(
         [server.addr.port(); 2],
         "
@@ -62,7 +62,7 @@ fn sort_and_georadius_reach_only_the_keys_of_their_user() {
 
 #[test]
 fn changed_settings_take_effect() {
-    let (server, _dir) = in_memory(&[]);
+    let (server, _dir) = on_disk(&["--engine=sled"]);
     let mut idle = server.raw();
     play(
         [server.addr.port(); 2],
@@ -84,7 +84,7 @@ fn changed_settings_take_effect() {
 #[ignore = "needs redis-server"]
 fn commands_have_the_categories_of_redis() {
     test_support::require("redis-server");
-    let (server, dir) = in_memory(&[]);
+    let (server, dir) = without_sync(&[]);
     let port = free_ports(1).start;
     let options = format!("--bind 127.0.0.1 --port {port} --logfile log");
     let _redis = Process::start(command("redis-server", dir.path(), &options)).unwrap();
@@ -145,13 +145,13 @@ fn unix_socket_replaces_only_the_socket_of_a_dead_server() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
     let port = free_ports(1).start;
-    let start = |addr: &str| {
-        let options = format!("--engine memory --log-level off --addr {addr}");
+    let start = |addr: &str, data_dir: &str| {
+        let options = format!("--data-dir {data_dir} --log-level off --addr {addr}");
         command(SERVER, dir, &options)
     };
 
     // A killed server leaves its socket behind, and the next one replaces it.
-    let mut server = Process::start(start(&format!("a.sock,127.0.0.1:{port}"))).unwrap();
+    let mut server = Process::start(start(&format!("a.sock,127.0.0.1:{port}"), "first")).unwrap();
     ask(port, &["PING"]);
     server.kill();
     server.restart().unwrap();
@@ -160,7 +160,7 @@ fn unix_socket_replaces_only_the_socket_of_a_dead_server() {
     // The socket of a running server and an ordinary file are not replaced.
     fs::write(dir.join("file"), "").unwrap();
     for taken in ["a.sock", "./file"] {
-        assert!(stderr(&start(taken).output().unwrap()).contains("cannot listen"));
+        assert!(stderr(&start(taken, "second").output().unwrap()).contains("cannot listen"));
     }
     assert!(can_write(dir, "--addr a.sock"));
     assert_eq!(
@@ -188,7 +188,7 @@ fn replaced_certificate_and_password_are_used_without_a_restart() {
     };
 
     install("old", &["crt", "key", "password"]);
-    let options = "--tls-cert crt --tls-key key --password-file password";
+    let options = "--client-tls-cert crt --client-tls-key key --password-file password";
     let server = Server::start(command(SERVER, dir, options));
     let works = |ca, password| {
         let access = format!("--user default --tls-ca {ca}.ca --password-file {password}.password");

@@ -7,11 +7,11 @@ use resp::Reply;
 use test_support::client_commands::exchange;
 use test_support::{assert_failure, call, number, size, stdout, wait_until};
 
-use crate::harness::{CLIENT, engines, in_memory, on_disk, run, start, start_with_password};
+use crate::harness::{CLIENT, engines, on_disk, run, start, start_with_password, without_sync};
 
 #[test]
 fn every_engine_works_with_every_sync_policy() {
-    for engine in engines(["kvs", "sled", "fjall", "memory"]) {
+    for engine in engines(["kvs", "sled", "fjall"]) {
         for sync in ["always", "interval", "never"] {
             let (server, _dir) = on_disk(&["--engine", engine, "--sync", sync]);
             server.play(
@@ -49,7 +49,7 @@ fn pipelined_requests_are_executed_and_answered_in_order() {
 
 #[test]
 fn a_request_may_arrive_byte_by_byte() {
-    let (server, _dir) = in_memory(&[]);
+    let (server, _dir) = without_sync(&[]);
     let mut raw = server.raw();
     raw.stream.set_nodelay(true).unwrap();
     for byte in b"*3\r\n$3\r\nSET\r\n$3\r\nkey\r\n$5\r\nva\r\nl\r\nGET key\r\n" {
@@ -60,7 +60,7 @@ fn a_request_may_arrive_byte_by_byte() {
 
 #[test]
 fn requests_before_the_end_of_the_stream_are_answered() {
-    let (server, _dir) = in_memory(&[]);
+    let (server, _dir) = without_sync(&[]);
     let mut raw = server.raw();
     raw.send(b"PING\r\nSET a b\r\nGET a\r\n*2\r\n$3\r\nGE");
     raw.stream.shutdown(std::net::Shutdown::Write).unwrap();
@@ -92,7 +92,7 @@ fn other_connections_never_see_half_a_transaction() {
 
 #[test]
 fn watched_increments_of_many_connections_are_all_counted() {
-    let (server, _dir) = in_memory(&["--threads", "2"]);
+    let (server, _dir) = without_sync(&["--threads", "2"]);
     let connections = 8;
     let rounds = 25;
     thread::scope(|scope| {
@@ -176,7 +176,7 @@ fn server_answers_the_info_and_config_commands_of_clients() {
 
 #[test]
 fn only_connections_over_the_limit_get_an_error() {
-    let (server, _dir) = in_memory(&["--max-connections", "2"]);
+    let (server, _dir) = without_sync(&["--max-connections", "2"]);
     let mut one = server.raw();
     let mut two = server.raw();
     for raw in [&mut one, &mut two] {
@@ -197,7 +197,7 @@ fn only_connections_over_the_limit_get_an_error() {
 
 #[test]
 fn a_silent_connection_is_closed_after_the_idle_timeout() {
-    let (server, _dir) = in_memory(&["--idle-timeout-s", "1"]);
+    let (server, _dir) = without_sync(&["--idle-timeout-s", "1"]);
     let mut silent = server.raw();
     let began = std::time::Instant::now();
     assert_eq!(silent.until_closed(), "");

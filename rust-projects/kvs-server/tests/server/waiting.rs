@@ -4,7 +4,7 @@ use test_support::tracking::check_tracking;
 use test_support::waiting::{Players, PublishCounts, check_waiting_clients};
 use test_support::{call, connect, info_number};
 
-use crate::harness::{in_memory, on_disk};
+use crate::harness::{on_disk, without_sync};
 
 #[test]
 fn clients_wait_and_receive() {
@@ -14,7 +14,7 @@ fn clients_wait_and_receive() {
 
 #[test]
 fn caches_of_clients_are_invalidated() {
-    let (server, _dir) = in_memory(&[]);
+    let (server, _dir) = without_sync(&[]);
     check_tracking([server.addr.port(); 2]);
 }
 
@@ -37,7 +37,7 @@ fn eviction_invalidates_the_key() {
 #[test]
 fn keys_that_the_server_stops_tracking_are_invalidated() {
     const KEYS: usize = 1000;
-    let (server, _dir) = in_memory(&["--max-client-memory-mib=16"]);
+    let (server, _dir) = without_sync(&["--max-client-memory-mib=16"]);
     let port = server.addr.port();
     let mut client = connect(port);
     call(&mut client, &["HELLO", "3"]);
@@ -57,7 +57,7 @@ fn keys_that_the_server_stops_tracking_are_invalidated() {
 
 #[test]
 fn idle_timeout_spares_a_waiting_client() {
-    let (server, _dir) = in_memory(&[]);
+    let (server, _dir) = without_sync(&[]);
     let mut players = Players::new([server.addr.port(); 2]);
     players.play("a1 BLPOP q 0 => waits\n a2 CONFIG SET timeout 2\n a2 => is closed");
     assert_eq!(info_number(server.addr.port(), "blocked_clients"), 1);

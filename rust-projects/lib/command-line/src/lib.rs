@@ -3,7 +3,8 @@
 //! Each program gets, without code of its own:
 //!
 //! - an environment variable for each option with a value: `KVS_NODE_DATA_DIR` for `--data-dir` of
-//!   `kvs-node`. An option on the command line takes precedence;
+//!   `kvs-node`. An option on the command line takes precedence. A hidden option with `hide_env`
+//!   gets none;
 //! - `--version` with the commit, in release builds;
 //! - the subcommand `completions SHELL`.
 
@@ -101,7 +102,7 @@ fn with_variables(command: Command, prefix: &str) -> Command {
             return option;
         };
         let name = format!("{prefix}_{}", variable_name(long));
-        if is_service_link(&name) {
+        if (option.is_hide_set() && option.is_hide_env_set()) || is_service_link(&name) {
             option
         } else if option.get_action().takes_values() {
             option.env(name).hide_env_values(true)
@@ -191,6 +192,8 @@ mod tests {
         Run {
             #[arg(long)]
             data_dir: Option<String>,
+            #[arg(long, hide = true, hide_env = true)]
+            for_tests: Option<String>,
             file: Option<String>,
         },
     }

@@ -88,6 +88,14 @@ pub(super) const TABLE: &[(&str, Treatment)] = &[
             "the server always offers TLS 1.2 and 1.3, so remove it",
         ),
     ),
+    // These are not from Redis. On `kvs-node`, they secure only the connections between nodes.
+    (
+        "tls-cert tls-key tls-ca",
+        Only(
+            &[],
+            "use --client-tls-cert, --client-tls-key and --client-tls-ca",
+        ),
+    ),
     (
         "tls-ca-cert-dir",
         Only(&[""], "put the certificates into one --client-tls-ca file"),

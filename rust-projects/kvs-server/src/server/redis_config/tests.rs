@@ -132,7 +132,7 @@ fn tls_auth_clients_decides_only_about_the_ca_of_redis() {
             "CONF --tls-auth-clients no --client-tls-ca ours",
             Some("ours"),
         ),
-        ("CONF --tls-ca ours", Some("ours")),
+        ("CONF --client-tls-ca ours", Some("ours")),
     ] {
         let clients = parse(conf, line).unwrap().clients;
         assert_eq!(clients.client_tls_ca, expected.map(PathBuf::from), "{line}");

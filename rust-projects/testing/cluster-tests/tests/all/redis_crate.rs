@@ -8,8 +8,9 @@ use test_support::{Process, connect, free_ports};
 #[test]
 fn redis_crate_works_with_kvs_server() -> RedisResult<()> {
     let port = free_ports(1).start;
+    let dir = tempfile::tempdir().unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_test-server"));
-    command.args(["--engine=memory", &format!("--port={port}")]);
+    command.arg(format!("--port={port}")).current_dir(&dir);
     command.stdin(Stdio::piped());
     let _server = Process::start(command).unwrap();
     connect(port);
