@@ -6,7 +6,7 @@
 #   docker run keyproof kvs-node --help
 #
 # The password file must be mounted read-only, and user 1000 must be able to read it. The image also
-# takes the place of Redis's image, as docs/migration.md describes.
+# takes the place of Redis's image, as docs/store/migration.md describes.
 
 # Debian 12 or later, or an image that derives from it.
 ARG BASE=debian:bookworm-slim

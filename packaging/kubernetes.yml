@@ -1,5 +1,5 @@
 # Three nodes of kvs-node, for Kubernetes 1.31 or later. Untested on a real Kubernetes.
-# docs/kubernetes.md explains how to deploy them, replace a lost volume and restore a backup.
+# docs/store/kubernetes.md explains how to deploy them, replace a lost volume and restore a backup.
 apiVersion: v1
 kind: ConfigMap
 metadata: { name: kvs }

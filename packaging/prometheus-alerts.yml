@@ -1,4 +1,4 @@
-# Alert rules for Prometheus. docs/monitoring.md explains how to use them, and has the runbook.
+# Alert rules for Prometheus. docs/store/monitoring.md explains how to use them, and has the runbook.
 groups:
   - name: Both servers
     rules:

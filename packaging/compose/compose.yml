@@ -1,5 +1,5 @@
 # Three nodes and a BullMQ worker, on a private network. Build the image `keyproof` first, as the
-# Dockerfile of the repository says. docs/operator.md shows how to add jobs and kill the leader.
+# Dockerfile of the repository says. docs/store/operator.md shows how to add jobs and kill the leader.
 name: keyproof
 
 x-node: &node

@@ -9,6 +9,7 @@ mod formulas;
 mod generated;
 mod install;
 mod links;
+mod mentions;
 mod metadata;
 mod planted;
 mod run;

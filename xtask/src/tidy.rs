@@ -1,21 +1,22 @@
-//! `cargo xtask tidy`: checks the format, links and excerpts in Markdown, generated files, and that
-//! planted bugs still apply.
+//! `cargo xtask tidy`: checks the format, links and excerpts in Markdown, the pages that sources
+//! name, generated files, and that planted bugs still apply.
 
 use std::path::PathBuf;
 
 use crate::metadata::Metadata;
 use crate::run::{Error, output, report, root, rustfmt};
-use crate::{excerpts, generated, links, planted};
+use crate::{excerpts, generated, links, mentions, planted};
 
 /// Checks all files that git does not ignore.
 pub(crate) fn run() -> Result<(), Error> {
-    let mut pages = files()?;
-    pages.retain(|file| file.extension().is_some_and(|extension| extension == "md"));
+    let is_page = |file: &PathBuf| file.extension().is_some_and(|extension| extension == "md");
+    let (pages, sources): (Vec<_>, Vec<_>) = files()?.into_iter().partition(is_page);
 
     let metadata = Metadata::read()?;
     let mut findings = planted::findings(&metadata)?;
     findings.extend(generated::findings()?);
     findings.extend(excerpts::findings(&pages)?);
+    findings.extend(mentions::findings(&sources));
     report(findings)?;
 
     links::check(&pages)?;

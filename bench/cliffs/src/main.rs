@@ -1,5 +1,11 @@
 //! Finds performance cliffs: runs the scenarios of `costs.txt` on `kvs-server` and on Valkey, and
-//! lists the ratios of their CPU times, worst first. `docs/benchmarks.md` describes the method.
+//! lists the ratios of their CPU times, worst first.
+//!
+//! Each row starts new servers, which fsync every second, and is the median of five rounds. A write
+//! gets fresh copies of its keys in each round. Only the time until the last reply counts, which
+//! leaves out most compaction, and the background removal of a deleted collection. A command that
+//! uses up a large key, such as `RENAME`, runs only twice in a round, so the network accounts for
+//! much of its time.
 //!
 //! With `--train`, the same scenarios are a part of the release build's [training load](train).
 

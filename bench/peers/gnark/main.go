@@ -27,7 +27,7 @@ import (
 	"github.com/consensys/gnark/logger"
 )
 
-// The sections of the formats in docs/format-zk-files.md.
+// The sections of the formats in docs/zk/file-formats.md.
 const (
 	headerSection  = 1
 	contentSection = 2

@@ -64,8 +64,8 @@ struct Arguments {
     /// Comparisons to run
     #[arg(value_enum, required_unless_present = "page")]
     targets: Vec<Target>,
-    /// Run all comparisons of the store, and write the tables and plots of docs/benchmarks.md;
-    /// with --quick, write a copy to the data directory instead
+    /// Run all comparisons of the store, and write the tables and plots of
+    /// docs/store/benchmarks.md; with --quick, write a copy to the data directory instead
     #[arg(long, requires = "archive", conflicts_with_all = ["targets", "runs", "trials"])]
     page: bool,
     /// Directory with the kvs-server and kvs-node of a release archive, which `rates`, `commands`,
@@ -169,7 +169,7 @@ fn targets_of_page() -> Result<Vec<Target>> {
     missing.retain(|program| !test_support::is_installed(program));
     if !missing.is_empty() {
         let missing = missing.join(", ");
-        return Err(format!("--page needs {missing}: see docs/benchmarks.md").into());
+        return Err(format!("--page needs {missing}: see docs/store/benchmarks.md").into());
     }
     queue::packages()?;
 
@@ -242,7 +242,7 @@ fn run(arguments: &Arguments) -> Result<()> {
 
     if arguments.page {
         // The figures of `--quick` must not replace the real ones.
-        let docs = test_support::root().join("docs");
+        let docs = test_support::root().join("docs/store");
         let target = if bench.quick { &bench.dir } else { &docs };
         page::write(&results, &machine, &docs, target)?;
     }

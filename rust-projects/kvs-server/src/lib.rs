@@ -15,7 +15,7 @@
 //! # Limits
 //!
 //! There is no replication. With `--store`, a cluster
-//! holds the data: see `docs/redis-on-tikv.md`.
+//! holds the data: see `docs/store/redis-on-tikv.md`.
 //!
 //! # How it works
 //!

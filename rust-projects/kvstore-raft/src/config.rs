@@ -249,7 +249,7 @@ pub struct TikvOptions {
     #[arg(help_heading = "Testing TiKV clients")]
     pub split_interval_ms: Option<u64>,
     /// For tests of TiKV clients: drop the protections that TiKV lacks, and inject the faults that
-    /// FILE lists (see docs/testing.md). Careless clients can then lose data
+    /// FILE lists (see the module `imitation`). Careless clients can then lose data
     #[arg(
         long,
         value_name = "FILE",

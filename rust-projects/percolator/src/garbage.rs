@@ -10,7 +10,7 @@
 //! # What it guarantees
 //!
 //! Reads at or above the safe point return the same before and after (bug class P7 in
-//! `docs/bug-classes.md`).
+//! `docs/internals/bug-classes.md`).
 //!
 //! # Limits
 //!

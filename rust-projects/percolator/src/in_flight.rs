@@ -11,9 +11,9 @@
 //! # What it guarantees
 //!
 //! If the caller keeps the order below, no transaction commits at or below the timestamp of a
-//! reader that did not see its locks (bug class P8 in `docs/bug-classes.md`). If the reader comes
-//! first, the writer learns the reader's timestamp. If the writer comes first, the reader is
-//! refused here or sees the lock.
+//! reader that did not see its locks (bug class P8 in `docs/internals/bug-classes.md`). If the
+//! reader comes first, the writer learns the reader's timestamp. If the writer comes first, the
+//! reader is refused here or sees the lock.
 //!
 //! # Limits
 //!

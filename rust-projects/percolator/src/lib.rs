@@ -21,7 +21,7 @@
 //! updates. Requests may be duplicated or delayed. Two conditions must hold: between reading the
 //! data for a request and applying its changes, no other request changes the same keys
 //! ([`Latches`]), and timestamps are strictly increasing ([`Oracle`], section 2.3).
-//! `docs/transactions.md` lists everything that a server must do.
+//! `docs/internals/transactions.md` lists everything that a server must do.
 //!
 //! # Limits
 //!

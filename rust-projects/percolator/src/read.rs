@@ -8,9 +8,9 @@
 //! # What it guarantees
 //!
 //! A read never ignores a lock whose transaction could still commit at or below the read's
-//! timestamp (bug class P6 in `docs/bug-classes.md`): it refuses the request, or returns the lock
-//! instead of the pair. It ignores all other locks: those of transactions that began later, that
-//! leave the key unchanged, or whose minimum commit timestamp is above `ts`.
+//! timestamp (bug class P6 in `docs/internals/bug-classes.md`): it refuses the request, or returns
+//! the lock instead of the pair. It ignores all other locks: those of transactions that began
+//! later, that leave the key unchanged, or whose minimum commit timestamp is above `ts`.
 //!
 //! # Limits
 //!

@@ -4,7 +4,7 @@
 //!
 //! A rollback removes the lock and the value, and writes a record at the transaction's start
 //! timestamp. The Percolator paper only removes the lock (section 2.2); a delayed prewrite could
-//! then lock the key again (bug class P1 in `docs/bug-classes.md`).
+//! then lock the key again (bug class P1 in `docs/internals/bug-classes.md`).
 //!
 //! # What it guarantees
 //!

@@ -9,7 +9,7 @@
 //!
 //! The safe point never moves back, and never passes a timestamp that a live service holds. A read
 //! below the safe point is refused, because its snapshot may be incomplete (bug class P7 in
-//! `docs/bug-classes.md`).
+//! `docs/internals/bug-classes.md`).
 //!
 //! # Limits
 //!

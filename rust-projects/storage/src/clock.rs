@@ -1,4 +1,4 @@
-//! The time by which keys expire. `docs/decisions.md` (0031) explains the design.
+//! The time by which keys expire. `docs/internals/decisions.md` (0031) explains the design.
 //!
 //! A store has its own *steady time*, which advances with the monotonic clock of the machine.
 //! Relative expiry times (`EX`, `EXPIRE`) are stored in steady time, so a jump of the wall clock

@@ -156,8 +156,7 @@ pub enum Error {
         /// The failure after which the engine stopped writing.
         cause: String,
     },
-    /// The engine keeps its data in a cluster, so it cannot open a directory. Pass the cluster's
-    /// address if the program accepts addresses.
+    /// The engine keeps its data in a cluster or in memory, so it cannot open a directory.
     #[error(
         "engine `{engine}` does not keep its data in a directory: for a cluster, pass an address, such as `--store tikv://127.0.0.1:2379`"
     )]

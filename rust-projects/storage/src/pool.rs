@@ -3,14 +3,9 @@
 //! Each part reports what it has allocated through a [`Reservation`], and may use whatever the
 //! others leave free. If they need more than the pool has, the caches yield first.
 //!
-//! ```text
-//!   |<--------------------------- Ceilings::total --------------------------->|
-//!   |<--------- Ceilings::resident ---------->|
-//!   | index and LRU table | cache |        free        | requests | clients   |
-//! ```
-//!
 //! The pool only counts. Each part enforces its own ceiling: the engine repacks its index and
 //! compacts deleted keys away, and a request fails if [`Reservation::try_resize`] does.
+//! `docs/internals/architecture.md` has a map of all thresholds.
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};

@@ -126,7 +126,8 @@ fn note_cannot_be_withdrawn_again_with_a_new_proof() {
     let first = scene.withdrawal(arbitrary(2), BOB, NOBODY, U256::ZERO);
     scene.withdraw(&first).unwrap();
 
-    // Anyone can make another valid proof from a valid one (bug Z4 in docs/bug-classes.md).
+    // Anyone can make another valid proof from a valid one (bug Z4 in
+    // docs/internals/bug-classes.md).
     let proof = Prover::of(3).prove(&scene.public_inputs(arbitrary(2), BOB, NOBODY, U256::ZERO));
     let other = Mixer::withdrawCall {
         proof: proof_argument(&Prover::of(3).rerandomize(&proof)),

@@ -111,7 +111,7 @@ fn user_names_are_unique_and_need_a_valid_commitment() {
 }
 
 /// A service chooses the action of a login, and could set it to the action of a change of the
-/// password (bug Z19 in docs/bug-classes.md).
+/// password (bug Z19 in docs/internals/bug-classes.md).
 #[test]
 fn login_proof_cannot_change_the_password() {
     let mut scene = scene();

@@ -1,4 +1,4 @@
-//! The files `.r1cs` and `.wtns`. Their formats are in `docs/format-zk-files.md`.
+//! The files `.r1cs` and `.wtns`. Their formats are in `docs/zk/file-formats.md`.
 
 use std::collections::HashSet;
 use std::ops::Range;

@@ -11,10 +11,10 @@
 //! diff --git ...
 //! ```
 //!
-//! `Row` is the row in `docs/bug-classes.md`. Each `Test` (there may be several) has the same form
-//! as there: the file relative to the package's directory, and the test function. With a line
-//! `Seeds: 2000`, the simulation (`raft-sim`) must also fail within this number of seeds; such a
-//! bug need not name another test.
+//! `Row` is the row in `docs/internals/bug-classes.md`. Each `Test` (there may be several) has the
+//! same form as there: the file relative to the package's directory, and the test function. With a
+//! line `Seeds: 2000`, the simulation (`raft-sim`) must also fail within this number of seeds; such
+//! a bug need not name another test.
 
 use std::fmt;
 
@@ -29,7 +29,7 @@ pub const SEEDS_VARIABLE: &str = "KEYPROOF_SIM_SEEDS";
 pub struct Bug {
     /// Name of the patch file without extension.
     pub name: String,
-    /// The row in `docs/bug-classes.md`.
+    /// The row in `docs/internals/bug-classes.md`.
     pub row: String,
     /// The package that contains the tests.
     pub package: String,
@@ -92,7 +92,7 @@ impl Bug {
     }
 
     /// Returns true if `filter` is a part of the patch file's name, or of the bug's row in
-    /// `docs/bug-classes.md`, such as `S3`.
+    /// `docs/internals/bug-classes.md`, such as `S3`.
     pub fn matches(&self, filter: &str) -> bool {
         self.row.contains(filter) || self.name.contains(filter)
     }
@@ -199,7 +199,7 @@ mod tests {
             format!("{HEADER}Why: because\n{PATCH}"),
             format!("{HEADER}Seeds: some\n{PATCH}"),
             format!("{HEADER}Test: it_fails\n{PATCH}"),
-            format!("{HEADER}Test: docs/a.md::it_fails\n{PATCH}"),
+            format!("{HEADER}Test: src/a.rs::it_fails\n{PATCH}"),
             format!("{HEADER}\ndiff --git a/x b/x\n"),
             format!("{HEADER}\nWhat it is.\n"),
         ] {

@@ -37,10 +37,10 @@ const STATEMENT_TESTS: &str = "zk-projects/lib/runtime/testkit/src/lib.rs";
 #[derive(clap::Args)]
 #[command(after_help = "Examples:
   cargo xtask planted            every bug
-  cargo xtask planted S3         only the bugs of row S3 in docs/bug-classes.md")]
+  cargo xtask planted S3         only the bugs of row S3 in docs/internals/bug-classes.md")]
 pub(crate) struct Arguments {
-    /// Plant only bugs whose patch file name, or row in docs/bug-classes.md such as S3, contains
-    /// this text
+    /// Plant only bugs whose patch file name, or row in docs/internals/bug-classes.md such as S3,
+    /// contains this text
     filter: Option<String>,
 }
 

@@ -148,7 +148,7 @@ function writeShared(circuit, number) {
   for (let word = 0; word < WORDS; word++) circuit.writeSharedRWMemory(word, Number(BigInt.asUintN(32, number >> BigInt(32 * word))));
 }
 
-/** Writes the format of docs/format-zk-files.md. */
+/** Writes the format of docs/zk/file-formats.md. */
 function witnessFile(circuit) {
   const count = circuit.getWitnessSize();
   const shared = sharedBytes(circuit);

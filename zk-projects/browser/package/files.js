@@ -1,5 +1,5 @@
 // Reads files from paths, URLs and memory, and finds the sections of a .zkey or .wtns.
-// docs/format-zk-files.md describes the formats.
+// docs/zk/file-formats.md describes the formats.
 
 /** Size of a file's header (magic word, version, number of sections), and of a section's header (number, length). */
 export const HEADER_BYTES = 12;

@@ -1,4 +1,4 @@
-//! Constraints and witnesses of any arkworks circuit over BN254. See `docs/arkworks.md`.
+//! Constraints and witnesses of any arkworks circuit over BN254. See `docs/zk/arkworks.md`.
 //!
 //! The wires keep arkworks' order, except that the private inputs that [`gadgets::inputs`] marked
 //! come directly after the public inputs. The `.r1cs` format and the audit expect them there.

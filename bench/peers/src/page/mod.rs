@@ -1,4 +1,4 @@
-//! Writes the results into `docs/benchmarks.md`, and draws its plots.
+//! Writes the results into `docs/store/benchmarks.md`, and draws its plots.
 //!
 //! The page has its own text. This module replaces only the parts between two such lines:
 //!
@@ -264,7 +264,8 @@ mod tests {
 
     #[test]
     fn the_page_has_a_place_for_each_table() {
-        let mut page = fs::read_to_string(test_support::root().join("docs/benchmarks.md")).unwrap();
+        let mut page =
+            fs::read_to_string(test_support::root().join("docs/store/benchmarks.md")).unwrap();
         let names = TABLES.iter().map(|table| table.name);
         for name in names.chain(["summary", "machine"]) {
             replace(&mut page, name, "").unwrap();

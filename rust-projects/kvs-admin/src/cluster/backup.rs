@@ -4,7 +4,7 @@
 //!
 //! ```text
 //!   {"keyproof-backup":2,"name":"keyproof","cluster":"03d2...","term":4,"index":1200,"format":2}
-//!   snapshot, as in docs/format-snapshot.md
+//!   snapshot, as in docs/internals/format-raft-log.md
 //! ```
 
 use std::fs::{self, File};

@@ -1,5 +1,6 @@
 //! Runs the pods of `packaging/kubernetes.yml` as processes, and follows the procedures of
-//! `docs/kubernetes.md`. Directories stand for the volumes, and loopback ports for the host names.
+//! `docs/store/kubernetes.md`. Directories stand for the volumes, and loopback ports for the host
+//! names.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -13,7 +14,7 @@ use crate::support::assert_code;
 
 const ADMIN: &str = env!("CARGO_BIN_EXE_kvs-admin");
 const MANIFEST: &str = include_str!("../../../../packaging/kubernetes.yml");
-const GUIDE: &str = include_str!("../../../../docs/kubernetes.md");
+const GUIDE: &str = include_str!("../../../../docs/store/kubernetes.md");
 const PODS: [usize; 3] = [1, 2, 3];
 
 /// The exit code of a node after a transient failure, such as a timeout while it joins.

@@ -1,4 +1,4 @@
-//! The command-line client `kvs-client`. `docs/kvs-server.md` describes how to use it.
+//! The command-line client `kvs-client`. `docs/store/start.md` describes how to use it.
 
 use std::io::{self, Write};
 use std::process::ExitCode;

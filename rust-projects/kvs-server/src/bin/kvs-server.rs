@@ -1,4 +1,4 @@
-//! The server program `kvs-server`. `docs/kvs-server.md` describes how to use it.
+//! The server program `kvs-server`. `docs/store/start.md` describes how to use it.
 
 use std::io::{self, IsTerminal};
 use std::process::ExitCode;

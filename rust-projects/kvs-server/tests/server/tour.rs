@@ -1,5 +1,5 @@
-//! Runs the commands of README.md and docs/tour.md in blocks marked `console tour`, and compares
-//! their output. Also checks that the tests named in docs/bug-classes.md exist.
+//! Runs the commands of README.md and docs/store/start.md in blocks marked `console tour`, and
+//! compares their output. Also checks that the tests named in docs/internals/bug-classes.md exist.
 //!
 //! The tests use the programs of this build, an empty directory and a free port.
 
@@ -10,8 +10,8 @@ use test_support::{check_session, session, sibling_program};
 use crate::harness::SERVER;
 
 const README: &str = include_str!("../../../../README.md");
-const TOUR: &str = include_str!("../../../../docs/tour.md");
-const SECURITY: &str = include_str!("../../../../docs/bug-classes.md");
+const TOUR: &str = include_str!("../../../../docs/store/start.md");
+const SECURITY: &str = include_str!("../../../../docs/internals/bug-classes.md");
 
 /// The marker of the code blocks whose commands are run.
 const MARKER: &str = "console tour";
@@ -33,7 +33,7 @@ fn adapt(command: &str) -> String {
 
 #[test]
 #[ignore = "needs redis-cli"]
-fn commands_in_docs_tour_md_print_the_documented_output() {
+fn commands_of_the_first_steps_print_the_documented_output() {
     let steps = session(TOUR, MARKER, "$ ");
     assert!(steps.len() > 10, "the tour was not found: {steps:?}");
     sibling_program(SERVER, "kvs-admin");
@@ -86,7 +86,7 @@ fn tests_named_in_the_security_page_exist() {
         let plain = format!("fn {start}{end}");
         assert!(
             all.contains(&plain) || all.contains(&generic),
-            "docs/bug-classes.md names the test {name}, which is not there"
+            "docs/internals/bug-classes.md names the test {name}, which is not there"
         );
         count += 1;
     }

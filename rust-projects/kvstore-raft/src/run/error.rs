@@ -56,7 +56,7 @@ pub enum RunError {
     Removed(NodeId),
     /// This node has found evidence of a rollback or of a divergence, now or in an earlier run.
     #[error(
-        "node {node} cannot be trusted, and has stopped: {evidence}. Keep {}, because it may hold the only copy of acknowledged writes. To replace the node, run `kvs-admin cluster remove {node}`, start a new node with --join, an empty --data-dir and an --id that was never used, and promote it. See \"Replace an untrusted node\" in docs/operator.md", dir.display()
+        "node {node} cannot be trusted, and has stopped: {evidence}. Keep {}, because it may hold the only copy of acknowledged writes. To replace the node, run `kvs-admin cluster remove {node}`, start a new node with --join, an empty --data-dir and an --id that was never used, and promote it. See \"Replace an untrusted node\" in docs/store/operator.md", dir.display()
     )]
     Untrusted {
         /// The id of this node.

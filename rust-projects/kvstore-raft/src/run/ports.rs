@@ -28,8 +28,8 @@ use crate::node::request_queue::NodeHandle;
 use crate::services::admin::AdminService;
 use crate::services::{http, redis, tikv};
 use crate::transport::addresses::{ListenError, Listeners, bind};
+use crate::transport::client_memory::Budget;
 use crate::transport::listener::{Port, TikvServices};
-use crate::transport::request_memory::Budget;
 
 /// Maximum number of connections of nodes, operators and TiKV clients, if `ulimit -n` allows it.
 const MAX_CONNECTIONS: usize = 2048;

@@ -26,7 +26,7 @@ use tokio::time::{sleep, timeout};
 use tonic::Status;
 use tower::ServiceExt;
 
-use super::request_memory::{self, Budget};
+use super::client_memory::{self, Budget};
 use crate::auth::authentication::{Authenticator, Stream};
 use crate::auth::handshake::{self, HANDSHAKE_TIMEOUT, LogRateLimiter};
 use crate::auth::tls_config::MEMBER_PROTOCOL;
@@ -176,7 +176,7 @@ impl Port {
             return refusal;
         }
         let response = match &self.tikv {
-            Ok(tikv) => request_memory::answer(tikv.routes.clone(), request, &tikv.budget),
+            Ok(tikv) => client_memory::answer(tikv.routes.clone(), request, &tikv.budget),
             Err(why) => Err(Status::permission_denied(*why)),
         };
         match response {

@@ -2,6 +2,6 @@
 
 pub(crate) mod addresses;
 pub(crate) mod admin_client;
+pub(crate) mod client_memory;
 pub(crate) mod listener;
 pub(crate) mod peer_protocol;
-pub(crate) mod request_memory;

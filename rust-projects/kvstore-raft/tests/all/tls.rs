@@ -168,7 +168,7 @@ fn documented_openssl_commands_create_valid_certificates() {
     let is_new = version.is_ok_and(|output| output.stdout.starts_with(b"OpenSSL 3"));
     assert!(is_new, "OpenSSL 3 is missing: run `.ci/install`");
 
-    let page = include_str!("../../../../docs/operator.md");
+    let page = include_str!("../../../../docs/store/operator.md");
     let (_, after) = page.split_once("```sh certificates\n").unwrap();
     let (commands, _) = after.split_once("```").unwrap();
     let commands = (1..=3).fold(commands.to_owned(), |text, node| {

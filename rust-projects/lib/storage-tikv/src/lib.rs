@@ -34,7 +34,7 @@
 //! - There is no [`Durability`](storage::Durability) and no [`Checkpoint`](storage::Checkpoint),
 //!   because there is no local disk to wait for or to copy.
 //! - A scan reads one region after the other.
-//! - It has met a real TiKV only on one machine: see `docs/redis-on-tikv.md`.
+//! - It has met a real TiKV only on one machine: see `docs/internals/testing.md`.
 //!
 //! # How it works
 //!

@@ -11,7 +11,7 @@
 //!
 //! [`CommitOutcome::Committed`] and [`CommitOutcome::Aborted`] are certain. If no reply to the
 //! commit of the primary arrives, the outcome is [`CommitOutcome::Undetermined`]; the client does
-//! not guess (bug class P3 in `docs/bug-classes.md`).
+//! not guess (bug class P3 in `docs/internals/bug-classes.md`).
 //!
 //! # Limits
 //!

@@ -1,4 +1,5 @@
-//! The encoding of segments: header, frames, records. `docs/format-kvs.md` describes the bytes.
+//! The encoding of segments: header, frames, records. `docs/internals/format-kvs.md` describes the
+//! bytes.
 //!
 //! # What it guarantees
 //!

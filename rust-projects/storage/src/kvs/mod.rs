@@ -42,7 +42,7 @@
 //! | `shared` | the state of an open engine |
 //! | `cache`, `eviction`, `pending`, `snapshot`, `signal`, `plan` | the parts of this state |
 //! | `segment`, `block`, `hint`, `reserve` | files |
-//! | `format`, `index`, `report` | the bytes on disk (`docs/format-kvs.md`), and data in memory |
+//! | `format`, `index`, `report` | the bytes on disk (`docs/internals/format-kvs.md`), and data in memory |
 
 mod apply;
 mod block;

@@ -67,7 +67,7 @@ pub(super) struct EngineInner {
     pub(super) signal: Signal,
     /// Held during each sync of a segment. Linux reports a failed sync only once per open file: of
     /// two concurrent syncs, the second would succeed and treat lost data as durable (S1 in
-    /// `docs/bug-classes.md`).
+    /// `docs/internals/bug-classes.md`).
     pub(super) syncing: Mutex<()>,
     /// Held by the thread that allocates disk space for a segment, or creates the next segment.
     pub(super) rotation: Mutex<()>,
@@ -244,7 +244,7 @@ impl EngineInner {
     }
 
     /// Poisons the engine because of `error`: all later writes fail, because after a failed write
-    /// or sync the content of the disk is unknown (S1 in `docs/bug-classes.md`). Returns
+    /// or sync the content of the disk is unknown (S1 in `docs/internals/bug-classes.md`). Returns
     /// [`Error::Poisoned`].
     pub(super) fn poison(&self, error: &Error) -> Error {
         let cause = self.poison.get_or_init(|| error.to_string());

@@ -1,5 +1,5 @@
-//! Tests with directories written by earlier versions, and of the bytes that `docs/format-kvs.md`
-//! shows.
+//! Tests with directories written by earlier versions, and of the bytes that
+//! `docs/internals/format-kvs.md` shows.
 //!
 //! `BLESS=1 cargo test -p storage --test all fixtures` writes the fixtures of the current format
 //! again. Fixtures of older formats are never changed.
@@ -223,14 +223,14 @@ fn kvs_format_document_shows_the_actual_bytes() {
     engine.write(&batch).unwrap();
     engine.write(Batch::new().delete("apple")).unwrap();
     engine.close().unwrap();
-    let page = include_str!("../../../../docs/format-kvs.md");
+    let page = include_str!("../../../../docs/internals/format-kvs.md");
     let segment = fs.read(&Path::new(DIR).join("0000000001.segment")).unwrap();
     let hint = fs.read(&Path::new(DIR).join("0000000001.hint")).unwrap();
     for (name, bytes) in [("segment", segment), ("hint", hint)] {
         let dump = hex_dump(&bytes);
         assert!(
             page.contains(&dump),
-            "docs/format-kvs.md should show the {name} as\n{dump}"
+            "docs/internals/format-kvs.md should show the {name} as\n{dump}"
         );
     }
     let identity = fs.read(&Path::new(DIR).join("KEYPROOF")).unwrap();

@@ -1,6 +1,6 @@
 //! Cuts the power at every file operation of a workload, and cuts the log after every byte.
 //! Afterwards all acknowledged batches are there, no batch is there in part, and each
-//! acknowledgement came after an fdatasync (S2 to S6 in `docs/bug-classes.md`).
+//! acknowledgement came after an fdatasync (S2 to S6 in `docs/internals/bug-classes.md`).
 
 use std::path::{Path, PathBuf};
 

@@ -1,6 +1,6 @@
 //! Lets one file operation fail once, and continues with deletes, compaction and restarts.
 //! Whichever operation failed, the engine then holds exactly the acknowledged data (S1 and S6 in
-//! `docs/bug-classes.md`).
+//! `docs/internals/bug-classes.md`).
 
 use std::path::Path;
 use std::sync::Arc;

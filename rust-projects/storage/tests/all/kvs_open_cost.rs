@@ -1,5 +1,5 @@
-//! Limits for the cost of opening: bytes read and memory used (S7 in `docs/bug-classes.md`). The
-//! duration is measured in benchmarks, not tested.
+//! Limits for the cost of opening: bytes read and memory used (S7 in
+//! `docs/internals/bug-classes.md`). The duration is measured in benchmarks, not tested.
 
 use std::path::Path;
 use std::process::Command;

@@ -1,6 +1,6 @@
 //! Runs writers, readers, snapshots and scans at the same time as compaction (S6 in
-//! `docs/bug-classes.md`), writers at the same time as a close, and several syncs at the same time
-//! (S1).
+//! `docs/internals/bug-classes.md`), writers at the same time as a close, and several syncs at the
+//! same time (S1).
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;

@@ -1,10 +1,10 @@
 //! The fixtures in `rust-projects/formats`, which freeze each version of the stored and replicated
-//! formats. See `docs/compatibility.md`.
+//! formats. See `docs/internals/testing.md`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-const ADVICE: &str = "see \"Change a format\" in docs/compatibility.md";
+const ADVICE: &str = "see \"Change a format\" in docs/internals/testing.md";
 
 /// Returns the directory of all fixtures.
 pub fn fixtures() -> PathBuf {

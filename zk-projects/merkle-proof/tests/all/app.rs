@@ -230,7 +230,7 @@ fn error_says_which_line_of_a_leaf_file_is_invalid() {
 }
 
 /// The scope, and so a member's nullifier, is different for another contract or another chain (bug
-/// Z6 in docs/bug-classes.md).
+/// Z6 in docs/internals/bug-classes.md).
 #[test]
 fn nullifier_scope_depends_on_topic_contract_and_chain() {
     let scope = scope_of(1, [1; 20], [2; 32]);

@@ -41,7 +41,7 @@ fn every_changed_private_input_is_refused() {
 }
 
 /// An attacker who has the list of leaves must not be able to prove membership (bug Z17 in
-/// docs/bug-classes.md).
+/// docs/internals/bug-classes.md).
 #[test]
 fn knowing_the_leaves_is_not_enough_to_prove_membership() {
     let member = Identity::random(&mut StdRng::seed_from_u64(1));
@@ -70,7 +70,7 @@ fn knowing_the_leaves_is_not_enough_to_prove_membership() {
     }
 }
 
-/// Members and public values share a tree (bug Z20 in docs/bug-classes.md).
+/// Members and public values share a tree (bug Z20 in docs/internals/bug-classes.md).
 #[test]
 fn public_value_is_not_the_secret_of_a_member() {
     let (value, path) = suite::sample::<PublicMembership>(1);
@@ -89,7 +89,7 @@ fn public_value_is_not_the_secret_of_a_member() {
 }
 
 /// A message cannot be sent again on another subject (scope), because a member has another
-/// nullifier for each subject (bug Z6 in docs/bug-classes.md).
+/// nullifier for each subject (bug Z6 in docs/internals/bug-classes.md).
 #[test]
 fn nullifier_is_valid_only_for_the_topic_of_its_message() {
     let (public, private) = suite::sample::<Membership>(5);
@@ -105,7 +105,7 @@ fn nullifier_is_valid_only_for_the_topic_of_its_message() {
 }
 
 /// The circuit accepts neither an inner node nor an empty leaf as a leaf (bug Z15 in
-/// docs/bug-classes.md).
+/// docs/internals/bug-classes.md).
 #[test]
 fn inner_nodes_and_empty_leaves_are_not_members() {
     let values: Vec<Fr> = (1..=4).map(Fr::from).collect();

@@ -34,7 +34,7 @@ fn ext_data() -> ExtData {
 }
 
 /// An attacker who copies a proof cannot send it with other arguments (bugs Z5 and Z14 in
-/// docs/bug-classes.md).
+/// docs/internals/bug-classes.md).
 #[test]
 fn hash_of_the_withdrawal_call_depends_on_every_argument() {
     let changes: [fn(&mut ExtData); 5] = [
@@ -52,7 +52,7 @@ fn hash_of_the_withdrawal_call_depends_on_every_argument() {
 }
 
 /// The circuit must refuse an inner node used as a leaf, an empty leaf used as a commitment, and a
-/// commitment used as a nullifier hash (bug Z15 in docs/bug-classes.md).
+/// commitment used as a nullifier hash (bug Z15 in docs/internals/bug-classes.md).
 #[test]
 fn hash_of_one_kind_is_not_accepted_as_a_hash_of_another_kind() {
     let note = Note::random(1, [1; 20], &mut StdRng::seed_from_u64(1));

@@ -75,7 +75,8 @@ impl Scene {
     }
 }
 
-/// An attacker who sees every proof must not be able to log in (bug Z18 in docs/bug-classes.md).
+/// An attacker who sees every proof must not be able to log in (bug Z18 in
+/// docs/internals/bug-classes.md).
 #[test]
 fn contract_accepts_each_login_proof_only_once() {
     let mut scene = scene();

@@ -17,7 +17,8 @@ fn every_changed_private_input_is_refused() {
     suite::changed_private_inputs_are_refused::<Login>(0, &[]);
 }
 
-/// A proof for one challenge is not valid for another one (bugs Z5 and Z18 in docs/bug-classes.md).
+/// A proof for one challenge is not valid for another one (bugs Z5 and Z18 in
+/// docs/internals/bug-classes.md).
 #[test]
 fn login_challenge_hash_depends_on_every_part_of_the_challenge() {
     let challenge = Challenge {
@@ -47,7 +48,7 @@ fn login_challenge_hash_depends_on_every_part_of_the_challenge() {
 }
 
 /// User "c" of service "ab" has another hash than user "bc" of service "a" (bug Z15 in
-/// docs/bug-classes.md).
+/// docs/internals/bug-classes.md).
 #[test]
 fn different_service_and_user_names_give_different_hashes() {
     assert_ne!(user_word("ab", "c"), user_word("a", "bc"));

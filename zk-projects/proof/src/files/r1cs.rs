@@ -1,6 +1,6 @@
 //! Constraint systems as circom writes them, `.r1cs`.
 //!
-//! The layout is in `docs/format-zk-files.md`. A file that is read and written again has the same
+//! The layout is in `docs/zk/file-formats.md`. A file that is read and written again has the same
 //! bytes: the order of the terms in a row is kept, and the sections come in circom's order
 //! (constraints, header, labels). Files with custom gates, which only PlonK supports, are refused.
 

@@ -1,6 +1,6 @@
 //! Proving keys as snarkjs writes them, `.zkey`.
 //!
-//! The layout is in `docs/format-zk-files.md`. A file that is read and written again has the same
+//! The layout is in `docs/zk/file-formats.md`. A file that is read and written again has the same
 //! bytes. snarkjs uses one order of sections for keys without a contribution and another for all
 //! others. Lengths are checked against the header before any point is read, and every
 //! point is checked to be on its curve, on all cores. [`crate::key`] checks that the key is sound,

@@ -115,7 +115,7 @@ pub fn check_powers(r1cs: &R1cs, ptau: &Ptau<'_>) -> Result<u32, SetupError> {
 }
 
 /// Returns the key of a circuit before any contribution, from prepared powers of tau. Never use
-/// this key for proofs: anyone can forge them (bug class Z1 in `docs/bug-classes.md`).
+/// this key for proofs: anyone can forge them (bug class Z1 in `docs/internals/bug-classes.md`).
 ///
 /// # Errors
 ///
@@ -163,7 +163,7 @@ fn vanishing_points(ptau: &Ptau<'_>, domain: usize) -> Result<Vec<G1Affine>, Set
 }
 
 /// Returns the key before any contribution: gamma and delta are the generators. Never use this key
-/// for proofs: anyone can forge them (bug class Z1 in `docs/bug-classes.md`).
+/// for proofs: anyone can forge them (bug class Z1 in `docs/internals/bug-classes.md`).
 ///
 /// # Errors
 ///

@@ -178,7 +178,7 @@ mod tests {
     use super::*;
 
     /// An incomplete hash would allow forged or copied contributions (bug class Z13 in
-    /// `docs/bug-classes.md`).
+    /// `docs/internals/bug-classes.md`).
     #[test]
     fn contribution_hash_depends_on_the_whole_transcript() {
         let [one, two] = [1, 2].map(|seed| random::point_g1(&mut ChaCha20Rng::seed_from_u64(seed)));

@@ -50,7 +50,7 @@ fn assert_cannot_prove(key: &ProvingKey, error: &KeyError) {
 }
 
 /// Anyone can forge proofs for a key without a contribution (bug class Z1 in
-/// `docs/bug-classes.md`).
+/// `docs/internals/bug-classes.md`).
 #[test]
 fn key_without_contribution_allows_forgeries_and_is_refused() {
     let fresh = zkey::read(&golden("ranges", "fresh.zkey")).unwrap();
@@ -115,7 +115,7 @@ fn key_with_a_point_at_infinity_is_refused() {
 }
 
 /// If the point of an input were the identity, the input could have any value (bug class Z11 in
-/// `docs/bug-classes.md`).
+/// `docs/internals/bug-classes.md`).
 #[test]
 fn key_with_the_identity_as_an_input_point_is_refused() {
     for index in 0..3 {
@@ -126,7 +126,7 @@ fn key_with_the_identity_as_an_input_point_is_refused() {
 }
 
 /// The setup adds a row for each input. Without this row, an unused input could have any value (bug
-/// class Z11 in `docs/bug-classes.md`).
+/// class Z11 in `docs/internals/bug-classes.md`).
 #[test]
 fn prover_refuses_a_key_without_rows_for_its_public_inputs() {
     let changes: [fn(&mut Vec<Coefficient>); 5] = [
@@ -178,7 +178,7 @@ fn prover_refuses_a_key_without_its_last_contribution() {
 }
 
 /// Pairings must not be computed with points off the curve or outside the subgroup (bug class Z12
-/// in `docs/bug-classes.md`).
+/// in `docs/internals/bug-classes.md`).
 #[test]
 fn key_with_invalid_points_is_refused() {
     let off_curve = |element| {

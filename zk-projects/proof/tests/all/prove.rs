@@ -218,7 +218,7 @@ fn proof_with_invalid_points_is_refused_before_pairing() {
 }
 
 /// An attacker who has a proof can create other proofs of the same inputs without the witness (bug
-/// class Z4 in `docs/bug-classes.md`).
+/// class Z4 in `docs/internals/bug-classes.md`).
 #[test]
 fn proof_can_be_rerandomised_without_the_witness() {
     let (proof, public) = proof_of_snarkjs("ranges");

@@ -80,7 +80,7 @@ fn numbers_not_below_the_modulus_are_refused() {
 }
 
 /// Pairings must not be computed with points off the curve (bug class Z12 in
-/// `docs/bug-classes.md`).
+/// `docs/internals/bug-classes.md`).
 #[test]
 fn points_off_the_curve_are_refused_in_every_section() {
     let bytes = golden("multiplier", ZKEY);
@@ -218,7 +218,7 @@ const R: &str = "218882428718392752222464057452572750885483644004160343436982041
 const Q: &str = "21888242871839275222246405745257275088696311157297823662689037894645226208583";
 
 /// If numbers were reduced modulo r, one nullifier would have several encodings (bug class Z2 in
-/// `docs/bug-classes.md`).
+/// `docs/internals/bug-classes.md`).
 #[test]
 fn public_input_outside_the_field_is_refused_in_json() {
     let read = |number: &str| json::read_public(format!("[\"{number}\"]").as_bytes());
@@ -241,7 +241,7 @@ fn public_input_outside_the_field_is_refused_in_json() {
 }
 
 /// A number between r and q is a valid coordinate, but not a valid public input (bug class Z3 in
-/// `docs/bug-classes.md`).
+/// `docs/internals/bug-classes.md`).
 #[test]
 fn public_input_must_be_below_the_scalar_field_modulus() {
     let between = "21888242871839275222246405745257275088600000000000000000000000000000000000000";
@@ -289,7 +289,7 @@ fn verification_keys_that_contradict_themselves_are_refused() {
 }
 
 /// A point of G2 can satisfy the curve's equation and still be outside the subgroup (bug class Z12
-/// in `docs/bug-classes.md`).
+/// in `docs/internals/bug-classes.md`).
 #[test]
 fn points_outside_of_the_subgroup_are_refused_in_json() {
     let mut proof = json::read_proof(&golden("multiplier", "proof.json")).unwrap();

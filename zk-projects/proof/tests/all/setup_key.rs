@@ -193,7 +193,7 @@ fn h_may_differ_only_in_the_degree_that_no_quotient_has() {
 }
 
 /// Changes each value that the transcript of a contribution depends on (bug class Z13 in
-/// `docs/bug-classes.md`).
+/// `docs/internals/bug-classes.md`).
 #[test]
 fn contribution_cannot_be_moved_to_another_ceremony() {
     let multiplier = Multiplier::new();

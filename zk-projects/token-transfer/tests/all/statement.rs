@@ -60,7 +60,7 @@ fn is_accepted(root: Fr, private: &Private) -> bool {
 }
 
 /// Tests sums that are equal modulo r but not as integers, and the largest amounts (bug Z10 in
-/// docs/bug-classes.md).
+/// docs/internals/bug-classes.md).
 #[test]
 fn transfer_cannot_create_tokens() {
     let (Public { root, .. }, honest) = suite::sample::<JoinSplit>(two_notes());
@@ -110,7 +110,7 @@ fn transfer_cannot_create_tokens() {
 }
 
 /// Both inputs are the same note. The constraint that the nullifiers differ needs the inverse of
-/// their difference, and 0 has no inverse (bug Z8 in docs/bug-classes.md).
+/// their difference, and 0 has no inverse (bug Z8 in docs/internals/bug-classes.md).
 #[test]
 fn a_note_is_not_spent_twice_in_one_transfer() {
     let (Public { root, .. }, mut private) = suite::sample::<JoinSplit>(two_notes());
@@ -142,7 +142,7 @@ fn note_is_accepted_only_at_its_own_position() {
 }
 
 /// The circuit does not accept commitments in place of nullifiers, because they are hashes of
-/// another kind (bug Z15 in docs/bug-classes.md).
+/// another kind (bug Z15 in docs/internals/bug-classes.md).
 #[test]
 fn commitments_are_not_accepted_as_nullifiers() {
     let (Public { root, .. }, private) = suite::sample::<JoinSplit>(two_notes());
@@ -153,7 +153,7 @@ fn commitments_are_not_accepted_as_nullifiers() {
 }
 
 /// An attacker who copies a proof cannot send it with other arguments (bugs Z5 and Z14 in
-/// docs/bug-classes.md).
+/// docs/internals/bug-classes.md).
 #[test]
 fn hash_of_the_transfer_call_depends_on_every_argument() {
     let changes: [fn(&mut ExtData); 9] = [

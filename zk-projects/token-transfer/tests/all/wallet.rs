@@ -175,7 +175,7 @@ fn wallet_undoes_transfers_that_the_chain_has_dropped() {
 }
 
 /// With equal keys, a sender could create the same note in two pools, and recognise its nullifier
-/// (bug Z6 in docs/bug-classes.md).
+/// (bug Z6 in docs/internals/bug-classes.md).
 #[test]
 fn seed_has_other_keys_in_each_pool() {
     let random = &mut StdRng::seed_from_u64(8);

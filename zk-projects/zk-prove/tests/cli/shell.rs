@@ -39,6 +39,9 @@ const PRELUDE: &str = r#"
 /// The heading of the section that [`run_on_node`] runs, and [`run_page`] leaves out.
 const ON_A_NODE: &str = "## On an Ethereum node";
 
+/// The heading of the section of `docs/zk/deploy.md` that needs a local node instead of Sepolia.
+pub(crate) const OWN_CONTRACT: &str = "## Call the verifier from your own contract";
+
 /// Returns the lines of a text, with `#` for times, gas, hashes and other long numbers.
 fn without_varying_numbers(text: &str) -> Vec<String> {
     let mask = |line: &str| {
@@ -120,7 +123,7 @@ impl Shell {
         }
     }
 
-    /// Returns a shell with the variables and the funded accounts of `docs/ethereum.md`. In its
+    /// Returns a shell with the variables and the funded accounts of `docs/zk/ethereum.md`. In its
     /// scripts, free ports replace the ports 8000 to 8099.
     pub(crate) fn on_node(url: impl Into<String>) -> Self {
         let shell = Self {
@@ -128,7 +131,7 @@ impl Shell {
             ports: free_ports(100).collect(),
             ..Self::new()
         };
-        let (accounts, _) = split_page("docs/ethereum.md", "### Create the accounts");
+        let (accounts, _) = split_page("docs/zk/ethereum.md", "### Create the accounts");
         // Both nodes know the method by Hardhat's name.
         shell.run(&commands(&accounts).replace("anvil_", "hardhat_"));
         shell

@@ -58,7 +58,7 @@ fn arguments_reach_the_program_of_the_system() {
 #[ignore = "slow"]
 fn compare_has_rows_only_for_systems_that_are_built() {
     let directory = installed();
-    let output = run(&directory, "compare --runs 1 --out docs/page.md --json");
+    let output = run(&directory, "compare --runs 1 --out out/page.md --json");
     assert!(output.status.success(), "{output:?}");
     let result = json(&String::from_utf8(output.stdout).unwrap());
     let rows = result["rows"].as_array().unwrap();
@@ -67,15 +67,10 @@ fn compare_has_rows_only_for_systems_that_are_built() {
         assert_eq!(row["proof_bytes"], 256.0);
         assert!(row["gas"].as_f64().unwrap() > 200_000.0);
     }
-    let page = fs::read_to_string(directory.path().join("docs/page.md")).unwrap();
+    let page = fs::read_to_string(directory.path().join("out/page.md")).unwrap();
     assert!(page.contains("| Groth16 |") && page.contains("`zk-prove halo2` is not built"));
     assert!(page.contains("(plots/systems-size.svg)"));
-    assert!(
-        directory
-            .path()
-            .join("docs/plots/systems-size.svg")
-            .exists()
-    );
+    assert!(directory.path().join("out/plots/systems-size.svg").exists());
 }
 
 #[test]

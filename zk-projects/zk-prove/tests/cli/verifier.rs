@@ -2,7 +2,7 @@
 
 use test_support::Anvil;
 
-use crate::shell::{Shell, run_script_on_node};
+use crate::shell::{OWN_CONTRACT, Shell, run_script_on_node, split_page};
 
 const CIRCOM_PROOF: &str = r#"
     install -m 600 "$SOURCES"/zk-projects/proof/tests/golden/ranges/{circuit.*,input.json} .
@@ -110,7 +110,7 @@ fn verifier_works_on_the_built_in_chain() {
 #[ignore = "needs anvil"]
 fn page_for_sepolia_works_with_its_chain_id() {
     let anvil = Anvil::start(&["--chain-id", "11155111", "--block-time", "1"]);
-    let page = std::fs::read_to_string(test_support::root().join("docs/sepolia.md")).unwrap();
+    let (_, page) = split_page("docs/zk/deploy.md", OWN_CONTRACT);
     let node_and_faucet = format!(
         "sh\nexport ETH_RPC_URL={}\ncast rpc anvil_setBalance $me $(cast to-hex $(cast to-wei 0.01))",
         anvil.url()

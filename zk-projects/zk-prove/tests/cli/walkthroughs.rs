@@ -2,13 +2,13 @@
 
 use test_support::{Anvil, free_ports, root};
 
-use crate::shell::{Shell, run_page};
+use crate::shell::{OWN_CONTRACT, Shell, run_page, split_page};
 
 #[test]
 #[ignore = "needs anvil"]
 fn local_node_of_the_documentation_works() {
     test_support::require_path("smart-contracts/node_modules/.bin/anvil");
-    let page = std::fs::read_to_string(root().join("docs/ethereum.md")).unwrap();
+    let page = std::fs::read_to_string(root().join("docs/zk/ethereum.md")).unwrap();
     let page = page.replace("8545", &free_ports(1).start.to_string());
     Shell::new().follow(&page, "");
 }
@@ -17,7 +17,7 @@ fn local_node_of_the_documentation_works() {
 #[ignore = "needs anvil"]
 fn own_contract_calls_an_exported_verifier() {
     let anvil = Anvil::start(&[]);
-    let page = std::fs::read_to_string(root().join("docs/solidity.md")).unwrap();
+    let (page, _) = split_page("docs/zk/deploy.md", OWN_CONTRACT);
     let more = "[[ $(cast balance $vault) = $(cast to-wei 1) ]]
         refused c3b0d8cd cast call --account ben $vault 'pay(bytes,address,uint256)' $proof $ben 1ether";
     Shell::on_node(anvil.url()).follow(&page, more);
@@ -27,7 +27,7 @@ fn own_contract_calls_an_exported_verifier() {
 #[ignore = "slow"]
 fn walkthroughs_of_the_toolkit_work() {
     run_page("docs/zk-architecture.md", "");
-    run_page("docs/zk-setup.md", "");
+    run_page("docs/zk/setup.md", "");
 }
 
 #[test]
@@ -49,7 +49,7 @@ fn snarkjs_agrees_with_each_step_of_its_replacement() {
         zk-prove zkey import bellman 1.zkey parameters imported.zkey
         zk-prove zkey verify circuit.r1cs final.ptau imported.zkey
         grep 'contract Groth16Verifier' verifier.sol"#;
-    run_page("docs/snarkjs.md", more);
+    run_page("docs/zk/snarkjs.md", more);
 }
 
 #[test]
@@ -97,5 +97,5 @@ fn walkthrough_of_the_light_client_works() {
 #[cfg(feature = "noir")]
 #[test]
 fn walkthrough_of_noir_works() {
-    run_page("docs/noir.md", "");
+    run_page("docs/zk/noir.md", "");
 }

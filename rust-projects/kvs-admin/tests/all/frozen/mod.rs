@@ -1,4 +1,4 @@
-//! Tests the promises of `docs/compatibility.md` in both directions: this build reads the stored
+//! Tests the promises of `docs/store/guarantees.md` in both directions: this build reads the stored
 //! data of each format version, and writes exactly the bytes of the current one.
 
 mod reading;

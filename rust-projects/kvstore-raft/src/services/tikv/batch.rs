@@ -10,7 +10,7 @@ use tokio::task::{JoinError, JoinSet};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Status, Streaming};
 
-use crate::transport::request_memory::{self, Dispatcher};
+use crate::transport::client_memory::{self, Dispatcher};
 
 /// Maximum number of requests of one stream that are in progress or whose replies are not sent yet.
 /// Further requests wait.
@@ -135,7 +135,7 @@ fn answer<M>(
     request: &[u8],
     memory: M,
 ) -> Result<impl Future<Output = (Reply, M)> + use<M>, Status> {
-    let (field, message) = request_memory::fields(request).next().unwrap_or_default();
+    let (field, message) = client_memory::fields(request).next().unwrap_or_default();
     if !(1..=255).contains(&field) {
         return Err(Status::invalid_argument(
             "a request in BatchCommands has no method",
@@ -146,7 +146,7 @@ fn answer<M>(
     Ok(async move {
         let result = match call {
             Some(call) => call.await,
-            None => Err(request_memory::unimplemented(&format!(
+            None => Err(client_memory::unimplemented(&format!(
                 "request {field} of BatchCommands"
             ))),
         };
@@ -235,7 +235,7 @@ mod tests {
         for (status, is_permanent) in [
             (Failure::ReplyTooLong.into(), true),
             (Failure::Broken("a value is missing".into()).into(), true),
-            (request_memory::unimplemented("request 5"), true),
+            (client_memory::unimplemented("request 5"), true),
             (Status::resource_exhausted("no memory"), false),
             (Status::cancelled("closed"), false),
         ] {

@@ -1,6 +1,27 @@
 //! `--imitate-tikv`: makes this node as strict, and as careless, as TiKV 8.5 with its default
-//! configuration. The behaviour was taken from TiKV's source. `docs/testing.md` lists
-//! the differences and the faults.
+//! configuration. The behaviour was taken from TiKV's source:
+//!
+//! - It rejects API version 2, and Raft entries above 8 MiB.
+//! - It does not enforce safe points. Even if a service has asked to keep the versions at timestamp
+//!   50, a client can advance garbage collection to 100, and a read at 50 is still answered.
+//! - It checks that a key is the primary key only if the request sets `verify_is_primary`.
+//! - A batch read with `RcCheckTs`, which fails if a key has a newer version, also fails for a
+//!   newer lock or rollback record, although the value is unchanged.
+//! - A read with `need_commit_ts` returns each value's commit timestamp.
+//! - A read returns `locked` during a one-phase commit, instead of waiting.
+//!
+//! With `--imitate-tikv=FILE`, each request also reads faults from that file. A line has a method
+//! name prefix, optionally `@` and a region, and a fault:
+//!
+//! | example | effect |
+//! |---|---|
+//! | `kv_@2 refuse not_leader` | Region 2 has no leader. The other region errors work too. |
+//! | `kv_prewrite execute_and_refuse region_not_found` | The request takes effect, but gets this error. |
+//! | `kv_ lose_replies 10` | Every tenth request takes effect, but gets the error `undetermined_result`. |
+//! | `kv_ delay 5` | Each transactional request is delayed by 5 ms. |
+//! | `kv_scan_lock shared_locks` | Locks are reported as shared locks. |
+//! | `get_region old_leader` | The placement driver names a wrong leader. |
+//! | `get_region not_bootstrapped` | The reply has this error in its header; also for `update_gc_safe_point`. |
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};

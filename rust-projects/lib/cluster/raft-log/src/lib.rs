@@ -4,8 +4,8 @@
 //!
 //! The data that a Raft node must not lose: its hard state (current term and vote), its log
 //! entries, and the index at which the log begins (Raft paper, Figure 2 and section 7). [`RaftLog`]
-//! stores it in a directory of segments, with the layer [`storage::log`]; `docs/format-raft-log.md`
-//! shows the encoding.
+//! stores it in a directory of segments, with the layer [`storage::log`];
+//! `docs/internals/format-raft-log.md` shows the encoding.
 //!
 //! # What it guarantees
 //!
@@ -15,7 +15,8 @@
 //! - Corruption of data that the log has recorded as durable is reported. If the node may have lost
 //!   its vote or an acknowledged entry, the log does not open ([`Error::Damaged`]), and its
 //!   segments stay as they are.
-//! - A failed write or sync poisons the log; it is never retried (S1 in `docs/bug-classes.md`).
+//! - A failed write or sync poisons the log; it is never retried (S1 in
+//!   `docs/internals/bug-classes.md`).
 //! - A full disk is detected before a frame is written. There is still room for purges, which free
 //!   space.
 //!

@@ -1,4 +1,4 @@
-//! The encoding of the records in frames. `docs/format-raft-log.md` describes the bytes.
+//! The encoding of the records in frames. `docs/internals/format-raft-log.md` describes the bytes.
 //!
 //! Decoding never panics, and allocates memory only in proportion to the length of its input.
 

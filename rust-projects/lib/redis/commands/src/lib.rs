@@ -36,8 +36,8 @@
 //!   keyspace   the storage format
 //! ```
 //!
-//! [`keyspace`] describes the storage format, and [`rdb`] the format of DUMP. `docs/commands.md`
-//! lists the commands and the differences from Redis.
+//! [`keyspace`] describes the storage format, and [`rdb`] the format of DUMP.
+//! `docs/store/commands.md` lists the commands and the differences from Redis.
 
 mod context;
 mod error;

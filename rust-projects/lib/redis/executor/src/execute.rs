@@ -16,7 +16,7 @@ use storage::{Batch, Op, Reader};
 
 use crate::budget::Metered;
 use crate::request::{Body, Call};
-use crate::{Budget, Request, Watcher, watch, workers};
+use crate::{Budget, Request, Watcher, reserve, watch};
 
 /// Maximum number of keys that one [`Request::expire`] removes.
 pub(crate) const EXPIRY_STEP_KEYS: usize = 128;
@@ -257,7 +257,7 @@ fn exceeds_ceiling(
     let growth = view.local.growth_beyond_ceiling(view.reader, changes)?;
     let is_exhausted = view.local.is_exhausted();
     Ok(growth
-        .is_some_and(|growth| !workers::may_pass_ceiling(request, batch, growth, is_exhausted)))
+        .is_some_and(|growth| !reserve::may_pass_ceiling(request, batch, growth, is_exhausted)))
 }
 
 /// Executes the first of `requests` and some of the following ones, and discards the results. The
@@ -292,7 +292,8 @@ pub fn warm_up(requests: &[Request], view: &View<'_>, budget: &Budget) {
     });
 }
 
-/// Runs a request slightly above the memory limit, where only [`workers`] may add data.
+/// Runs a request slightly above the memory limit, where only workers may add data, from their
+/// [`reserve`].
 #[cold]
 fn run_on_reserve(
     request: &Request,
@@ -310,7 +311,7 @@ fn run_on_reserve(
         let start = effects.batch.len();
         let reply = run(body, &unlimited, watcher, budget, effects)?;
 
-        if workers::may_use_reserve(
+        if reserve::may_use_reserve(
             request,
             &reply,
             &effects.batch,

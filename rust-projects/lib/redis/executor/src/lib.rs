@@ -37,11 +37,11 @@ mod codec;
 mod execute;
 mod readers;
 mod request;
+mod reserve;
 mod scripting;
 mod serial;
 mod settings;
 mod watch;
-mod workers;
 
 pub use blocking::Stage;
 pub use budget::Budget;

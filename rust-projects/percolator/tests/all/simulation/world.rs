@@ -353,7 +353,7 @@ impl State {
                     self.damage = self.damage.take().or(found.err());
                 } else {
                     // An earlier leader computed these changes, so do not apply them (bug class P9
-                    // in `docs/bug-classes.md`).
+                    // in `docs/internals/bug-classes.md`).
                     self.thrown_away.insert(id);
                     self.counters.count("decisions thrown away");
                 }

@@ -1,6 +1,6 @@
 //! A differential test of the transactional API: plays the same random requests on `kvs-node` and
-//! on the cluster in `TEST_STORE`, and compares the transcripts. `docs/tikv.md` explains the known
-//! differences.
+//! on the cluster in `TEST_STORE`, and compares the transcripts. `docs/store/tikv.md` explains the
+//! known differences.
 
 mod player;
 mod transcript;

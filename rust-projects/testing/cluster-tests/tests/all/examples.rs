@@ -1,5 +1,5 @@
-//! Tests of the example programs. The code in `docs/tikv.md` must be the same as in the tested
-//! example.
+//! Tests of the example programs. The code in `docs/store/tikv.md` must be the same as in the
+//! tested example.
 
 use std::process::Command;
 
@@ -7,7 +7,7 @@ use test_support::until;
 
 use crate::support::{TikvCluster, example};
 
-const PAGE: &str = include_str!("../../../../../docs/tikv.md");
+const PAGE: &str = include_str!("../../../../../docs/store/tikv.md");
 const GREETING: &str = include_str!("../../examples/greeting.rs");
 
 /// Runs an example program and returns its output. Returns `None` if it fails, for example because

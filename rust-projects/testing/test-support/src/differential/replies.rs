@@ -1,4 +1,4 @@
-//! Compares replies apart from the intended differences, which `docs/commands.md` lists.
+//! Compares replies apart from the intended differences, which `docs/store/commands.md` lists.
 
 use resp::{Protocol, Reply};
 

@@ -22,8 +22,8 @@
 //! # Limits
 //!
 //! `NoirProgram::execute` runs the unconstrained functions of the artifact without a limit of time
-//! or memory. Noir's VM does not erase its copies of the inputs. `docs/noir.md` lists the opcodes
-//! and their costs.
+//! or memory. Noir's VM does not erase its copies of the inputs. `docs/zk/noir.md` lists the
+//! opcodes and their costs.
 //!
 //! The crate is empty without its feature `acvm`. Test it with `cargo test -p noir --features
 //! acvm`.

@@ -8,7 +8,7 @@
 //! | [`constraints_do_not_depend_on_values`] | the circuit depends on values, so that keys would not fit |
 //! | [`circuit_still_fits_existing_keys`] | the constraints changed: keys of earlier ceremonies no longer fit |
 //! | [`json_has_the_public_inputs_in_declared_order`] | JSON, contract and proof could disagree about the order |
-//! | [`changed_public_inputs_are_refused`] | a proof is valid for another public input (bugs Z5, Z11 and Z14 in `docs/bug-classes.md`) |
+//! | [`changed_public_inputs_are_refused`] | a proof is valid for another public input (bugs Z5, Z11 and Z14 in `docs/internals/bug-classes.md`) |
 //! | [`changed_private_inputs_are_refused`] | the prover can change a private input |
 //! | [`inputs_determine_every_wire`] | the prover can choose a wire (bugs Z7, Z8 and Z9), or a public input is not the one that the private inputs determine |
 //! | [`proof_verifies_only_with_its_own_public_inputs`] | a real proof is valid for another public input |

@@ -3,10 +3,10 @@
 //!
 //! If not, the prover can choose a value that the circuit's author wanted to determine: a signal
 //! that is assigned but not constrained, a division whose hint is not checked, a bit decomposition
-//! with two solutions (bug classes Z8 and Z9 in `docs/bug-classes.md`). In addition, `lints` search
-//! for soundness bugs that uniqueness cannot show: non-boolean selectors (Z7), public inputs that
-//! no constraint uses (Z11), missing range checks, misused comparisons, amounts that wrap around,
-//! hashes that nothing checks, and two secrets for one key.
+//! with two solutions (bug classes Z8 and Z9 in `docs/internals/bug-classes.md`). In addition,
+//! `lints` search for soundness bugs that uniqueness cannot show: non-boolean selectors (Z7),
+//! public inputs that no constraint uses (Z11), missing range checks, misused comparisons, amounts
+//! that wrap around, hashes that nothing checks, and two secrets for one key.
 //!
 //! After [Picus] (Pailoor et al., *Automated Detection of Under-Constrained Circuits*, PLDI 2023,
 //! section 4) and [Ecne] (Wang, 2022), without an SMT solver: propagation by rules (`uniqueness`),
@@ -20,7 +20,7 @@
 //! can still be correct.
 //!
 //! A deterministic circuit can still be wrong: if no constraint compares the computed root with
-//! the public root, every wire is still unique. `docs/zk-audit.md` lists what the audit cannot
+//! the public root, every wire is still unique. `docs/zk/audit.md` lists what the audit cannot
 //! find.
 //!
 //! ```text

@@ -1,5 +1,5 @@
 //! Writes an arkworks circuit as the files that `zk-prove` and snarkjs read. See
-//! `docs/arkworks.md`.
+//! `docs/zk/arkworks.md`.
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};

@@ -240,7 +240,7 @@ fn format_of_the_key_manifest_does_not_change() {
 }
 
 /// No constraint uses the input, but the setup adds a row for it. Otherwise a proof would be valid
-/// for any value of the input (bug class Z11 in `docs/bug-classes.md`).
+/// for any value of the input (bug class Z11 in `docs/internals/bug-classes.md`).
 #[test]
 fn unused_public_input_of_a_proof_cannot_be_changed() {
     let key = setup::insecure_setup(&circuit::<Ours>().r1cs, &mut seeded(2)).unwrap();

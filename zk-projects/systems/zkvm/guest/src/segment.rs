@@ -1,4 +1,4 @@
-//! Reads a log segment of the storage engine. `docs/format-kvs.md` describes the format.
+//! Reads a log segment of the storage engine. `docs/internals/format-kvs.md` describes the format.
 //!
 //! The crate `storage` cannot be used here, because it needs an operating system. A test compares
 //! this module with the engine.

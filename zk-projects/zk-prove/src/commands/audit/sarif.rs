@@ -11,7 +11,7 @@ use super::{Audited, Outcome};
 use crate::error::CliError;
 use crate::paths;
 
-const HELP: &str = "docs/zk-audit.md of keyproof explains each kind of result.";
+const HELP: &str = "docs/zk/audit.md of keyproof explains each kind of result.";
 
 /// Returns an error if `path` exists, unless it is an empty file or an earlier report.
 pub(super) fn refuse_other_file(path: &Path) -> Result<(), CliError> {

@@ -1,6 +1,6 @@
 //! Cuts the power at every file operation of a workload, and cuts the log after every byte.
 //! Afterwards all synced batches are there, no batch is there in part, and each sync that returned
-//! came after the last write (S1 to S5 and R6 in `docs/bug-classes.md`).
+//! came after the last write (S1 to S5 and R6 in `docs/internals/bug-classes.md`).
 
 use storage::file::FileSystem;
 use storage::file::fault::{CrashMode, FaultFs, Operation, SplitMix64, Tearing};

@@ -1,6 +1,6 @@
 //! Damage to data that was recorded as durable is reported, whichever byte is damaged, and the log
 //! opens only if nothing is lost. Other damage at the end of the log is cut off and reported (S3
-//! and R6 in `docs/bug-classes.md`).
+//! and R6 in `docs/internals/bug-classes.md`).
 
 use std::path::PathBuf;
 

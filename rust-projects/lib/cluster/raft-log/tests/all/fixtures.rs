@@ -1,6 +1,6 @@
 //! Tests that the format does not change by accident: with a stored directory, and with the bytes
-//! that `docs/format-raft-log.md` shows. With `BLESS=1`, the test writes the directory for a new
-//! format.
+//! that `docs/internals/format-raft-log.md` shows. With `BLESS=1`, the test writes the directory
+//! for a new format.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -101,11 +101,11 @@ fn raft_log_format_document_shows_the_actual_bytes() {
     log.purge(id(2, 1), &members([1, 2, 3])).unwrap();
     log.close().unwrap();
 
-    let page = include_str!("../../../../../../docs/format-raft-log.md");
+    let page = include_str!("../../../../../../docs/internals/format-raft-log.md");
     let dump = hex_dump(&disk.read(&dir().join("0000000001.segment")).unwrap());
     assert!(
         page.contains(&dump),
-        "docs/format-raft-log.md should show the segment as\n{dump}"
+        "docs/internals/format-raft-log.md should show the segment as\n{dump}"
     );
     let identity = disk.read(&dir().join("KEYPROOF")).unwrap();
     assert!(page.contains(String::from_utf8(identity).unwrap().trim_end()));

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 pub const MESSAGE_FORMAT: u8 = 10;
 
 /// Version of the stored data: the state, log entries, snapshots and backups.
-/// `docs/compatibility.md` explains how to change it.
+/// `docs/internals/testing.md` explains how to change it.
 pub const FORMAT: u8 = 10;
 
 /// Error: the bytes are not valid in the format of this version.

@@ -4,12 +4,8 @@
 //! occupy, and its size on the disk. [`crate::LocalState::plan_eviction`] chooses the keys that
 //! exceed either limit, and [`Eviction::apply`] removes them.
 //!
-//! ```text
-//!   0                           limit           + 1/24        + 1/16
-//!   |------ all writes ----------|---- reserve ----|------------|
-//!                                 only workers and   only exempt   ceiling: only taking an
-//!                                 exempt commands    commands      element may add records
-//! ```
+//! Above the limit lie the [`Reserve`] of workers, and then the ceiling of exempt commands.
+//! `docs/internals/architecture.md` has a map of all thresholds.
 
 use std::sync::Arc;
 

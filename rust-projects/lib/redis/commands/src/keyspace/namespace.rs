@@ -4,7 +4,7 @@ use storage::{Direction, Engine, KeyRange, Reader};
 
 use crate::{Error, Result};
 
-/// Version of the records in a namespace. `docs/compatibility.md` explains how to change it.
+/// Version of the records in a namespace. `docs/internals/testing.md` explains how to change it.
 pub const FORMAT: u32 = 1;
 /// The engine key of the version, which is stored as decimal text. FLUSHALL keeps it.
 pub const FORMAT_KEY: &[u8] = b"V";

@@ -1,15 +1,8 @@
 //! The memory budget of a server, and the ceilings that follow from it.
 //!
-//! ```text
-//!   0                                            pool.resident      pool.total       budget
-//!   |--------------- keys ---------------|--slack--|----requests-----|---overhead------|
-//!    the index and the LRU table          deleted   clients and       code, compaction,
-//!                                         keys and  scripts           the Raft log,
-//!                                         spare room                  fragmentation
-//! ```
-//!
 //! Only the limit on the keys rejects or evicts. Within the [pool](storage::pool), each part counts
 //! what it has allocated, and may borrow what the others leave free.
+//! `docs/internals/architecture.md` has a map of all thresholds.
 //!
 //! The budget affects only whether a request is accepted. In a cluster the leader decides that, and
 //! replicates the effects, so nodes with different budgets cannot diverge.

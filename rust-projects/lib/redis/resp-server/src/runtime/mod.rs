@@ -14,4 +14,5 @@ pub(crate) mod process;
 pub mod prometheus;
 pub(crate) mod redis_files;
 pub(crate) mod reloading;
+pub(crate) mod resident_memory;
 pub mod tls;

@@ -4,7 +4,6 @@
 
 mod conversation;
 mod fuzz_seeds;
-mod page;
 mod redis;
 mod replies;
 mod requests;

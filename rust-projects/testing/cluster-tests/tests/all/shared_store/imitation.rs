@@ -1,7 +1,8 @@
 //! Tests of the ways in which TiKV differs from `kvs-node`, with `kvs-node --imitate-tikv`.
 //!
 //! `cluster.inject` takes lines of the form `METHOD[@REGION] FAULT [ARGUMENT]`, where `METHOD` may
-//! be a prefix. `docs/testing.md` lists the faults. The server stores the Redis key `a` as `ra`.
+//! be a prefix. `docs/internals/testing.md` lists the faults. The server stores the Redis key `a`
+//! as `ra`.
 
 use std::time::Duration;
 

@@ -323,7 +323,7 @@ mod tests {
     }
 
     /// An incomplete hash would allow forged or copied contributions (bug class Z13 in
-    /// `docs/bug-classes.md`).
+    /// `docs/internals/bug-classes.md`).
     #[test]
     fn point_for_the_proof_of_knowledge_depends_on_all_inputs() {
         let [one, two] = [1, 2].map(|seed| random::point_g1(&mut ChaCha20Rng::seed_from_u64(seed)));
@@ -339,7 +339,7 @@ mod tests {
     }
 
     /// An incomplete hash would allow forged or copied contributions (bug class Z13 in
-    /// `docs/bug-classes.md`).
+    /// `docs/internals/bug-classes.md`).
     #[test]
     fn response_and_challenge_hashes_depend_on_all_points() {
         let powers = contributed();
@@ -373,7 +373,7 @@ mod tests {
     }
 
     /// An incomplete hash would allow forged or copied contributions (bug class Z13 in
-    /// `docs/bug-classes.md`).
+    /// `docs/internals/bug-classes.md`).
     #[test]
     fn response_hash_depends_on_every_proof_of_a_contribution() {
         let powers = contributed();

@@ -177,7 +177,7 @@ fn montgomery_bytes<P: Point>(point: P) -> Vec<u8> {
 }
 
 /// Changes each value that the responses, the challenges and the proofs depend on (bug class Z13 in
-/// `docs/bug-classes.md`).
+/// `docs/internals/bug-classes.md`).
 #[test]
 fn powers_with_any_changed_contribution_field_are_refused() {
     type Change = fn(&mut PowersContribution);

@@ -1,4 +1,4 @@
-//! The file that describes a deployment. `docs/format-zk-files.md` explains its fields.
+//! The file that describes a deployment. `docs/zk/file-formats.md` explains its fields.
 
 use std::collections::BTreeMap;
 use std::fs;

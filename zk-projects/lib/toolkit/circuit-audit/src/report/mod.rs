@@ -19,14 +19,14 @@ pub(crate) const MAX_LISTED: usize = 8;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FindingKind {
-    /// A public input that no constraint depends on (bug class Z11 in `docs/bug-classes.md`): a
-    /// prover who can prove one value can prove all.
+    /// A public input that no constraint depends on (bug class Z11 in
+    /// `docs/internals/bug-classes.md`): a prover who can prove one value can prove all.
     UnusedPublicInput,
     /// A wire that no constraint depends on, other than a public input (bug class Z8 in
-    /// `docs/bug-classes.md`).
+    /// `docs/internals/bug-classes.md`).
     UnusedWire,
     /// Wires that can have other values than in the witness while the inputs stay the same (bug
-    /// class Z8 in `docs/bug-classes.md`).
+    /// class Z8 in `docs/internals/bug-classes.md`).
     #[serde(rename = "freedom")]
     Underconstrained,
     /// A wire that the remaining inputs do not determine, after the compiler removed inputs.
@@ -36,19 +36,19 @@ pub enum FindingKind {
     /// Inputs for which the witness generator computes a witness that the constraints refuse.
     Overconstrained,
     /// Private inputs that are packed into one number although their ranges are not limited, so
-    /// that other inputs give the same number (bug class Z9 in `docs/bug-classes.md`).
+    /// that other inputs give the same number (bug class Z9 in `docs/internals/bug-classes.md`).
     UnboundedPacking,
     /// A wire that selects between two values, but can have other values than 0 and 1 (bug class Z7
-    /// in `docs/bug-classes.md`).
+    /// in `docs/internals/bug-classes.md`).
     SelectorNotBoolean,
     /// Weighted bits that can represent both a number and the same number plus the modulus (bug
-    /// class Z9 in `docs/bug-classes.md`).
+    /// class Z9 in `docs/internals/bug-classes.md`).
     WideDecomposition,
     /// A public input should be computed from the private inputs, but a step of the computation is
-    /// not constrained (bug class Z8 in `docs/bug-classes.md`).
+    /// not constrained (bug class Z8 in `docs/internals/bug-classes.md`).
     NotComputed,
     /// A value that is compared although its range is not limited, so that a huge value
-    /// counts as small (bug class Z9 in `docs/bug-classes.md`).
+    /// counts as small (bug class Z9 in `docs/internals/bug-classes.md`).
     UnboundedComparison,
     /// A comparison whose result no constraint uses.
     IgnoredComparison,

@@ -213,7 +213,7 @@ fn weighted(bits: &[u32]) -> Sum {
 }
 
 fn assert_documented(report: &Report) {
-    let docs = std::fs::read_to_string("../../../../docs/zk-audit.md").expect("the page exists");
+    let docs = std::fs::read_to_string("../../../../docs/zk/audit.md").expect("the page exists");
     assert!(docs.contains(&format!("```text\n{report}```")), "{report}");
 }
 
