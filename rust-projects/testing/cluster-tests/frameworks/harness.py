@@ -15,6 +15,8 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 PYTHON = [sys.executable, "-B"]
 TIMEOUT_S = 180
+# A smaller budget limits the keys, but the process may still take this much.
+MIN_BUDGET_MIB = 256
 
 
 def install():
