@@ -15,8 +15,6 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 PYTHON = [sys.executable, "-B"]
 TIMEOUT_S = 180
-# A smaller budget limits the keys, but the process may still take this much.
-MIN_BUDGET_MIB = 256
 
 
 def install():
@@ -31,6 +29,11 @@ def install():
         if not folder.exists() or folder.stat().st_mtime < pins.stat().st_mtime:
             shutil.rmtree(folder, ignore_errors=True)
             subprocess.run(command, cwd=pins.parent, check=True)
+
+
+def memory_limit_mib(budget_mib):
+    """Returns the highest resident memory for a budget. Below 256 MiB, only the keys get less, and they have 47 % on a node."""
+    return max(budget_mib, round(256 - 0.47 * (256 - budget_mib)))
 
 
 def argument_parser(description):

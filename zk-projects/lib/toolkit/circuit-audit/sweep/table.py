@@ -68,7 +68,7 @@ def table(title, circuits, programs):
 
 
 def main(old, new, work):
-    print("# Verdicts and times of the audit\n\n[`table.py`](table.py) writes this page. [The audit's page](../../../../../docs/zk/audit.md#results) explains it.")
+    print("# Verdicts and times of the audit\n\n[`table.py`](table.py) writes this page. [The audit's page](../../../../../docs/zk/audit.md#results) sums up the columns `after`, which are from the newer of two builds.")
     worse = table("Built-in statements", own_circuits(new), [old, new])
     worse += table("Templates of circomlib 2.0.5", circomlib(Path(work).resolve()), [old, new])
     return f"worse than before: {', '.join(worse)}" if worse else None
