@@ -28,6 +28,13 @@ def fail(data):
     raise RuntimeError("failed")
 
 
+class BurstWorker(SimpleWorker):
+    """A worker without the thread for commands, which can delay its exit by a minute, until its keys are about to expire."""
+
+    def subscribe(self):
+        pass
+
+
 def job_id(number):
     """Returns an id of the usual length. Its order is unrelated to `number`."""
     return hashlib.sha1(str(number).encode()).hexdigest()[:36]
@@ -80,7 +87,7 @@ class Backlog:
 
     def fill_registry(self, function, registry):
         self.queue.enqueue(function, DATA, job_id=job_id(0), result_ttl=DAY_S)
-        worker = SimpleWorker([self.queue], connection=self.db)
+        worker = BurstWorker([self.queue], connection=self.db)
         worker.work(burst=True, logging_level="CRITICAL")
 
         # The worker leaves keys that expire within minutes, so their number would depend on the server's speed.
