@@ -223,7 +223,7 @@ impl Clients {
         stats: Arc<Stats>,
     ) -> Self {
         let settings = Arc::new(settings);
-        crate::runtime::resident_memory::follow(&settings);
+        crate::resident_memory::follow(&settings);
 
         Self {
             max_bytes: options.client_memory_bytes(),

@@ -14,5 +14,4 @@ pub(crate) mod process;
 pub mod prometheus;
 pub(crate) mod redis_files;
 pub(crate) mod reloading;
-pub(crate) mod resident_memory;
 pub mod tls;
