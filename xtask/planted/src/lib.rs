@@ -199,7 +199,7 @@ mod tests {
             format!("{HEADER}Why: because\n{PATCH}"),
             format!("{HEADER}Seeds: some\n{PATCH}"),
             format!("{HEADER}Test: it_fails\n{PATCH}"),
-            format!("{HEADER}Test: src/a.rs::it_fails\n{PATCH}"),
+            format!("{HEADER}Test: a.md::it_fails\n{PATCH}"),
             format!("{HEADER}\ndiff --git a/x b/x\n"),
             format!("{HEADER}\nWhat it is.\n"),
         ] {
