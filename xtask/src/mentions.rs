@@ -19,8 +19,11 @@ pub(crate) fn findings(sources: &[PathBuf]) -> Vec<String> {
         // A file that is not text names no page.
         let text = read(source).unwrap_or_default();
         for page in pages(&text).filter(|page| !root().join(page).exists()) {
-            let (source, page) = (source.display(), page.display());
-            findings.push(format!("{source} names {page}, which does not exist"));
+            findings.push(format!(
+                "{} names {}, which does not exist",
+                source.display(),
+                page.display()
+            ));
         }
     }
     findings

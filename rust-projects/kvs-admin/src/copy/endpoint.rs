@@ -327,20 +327,10 @@ impl OpenEndpoint {
         pattern: &[u8],
         take: Take<'_>,
     ) -> Result<Losses, Failure> {
-        if let Self::Server(server) = self {
-            return server.read(pattern, take);
+        match self {
+            Self::Server(server) => server.read(pattern, take),
+            _ => self.read_and_filter(pattern, take, |_| Ok(())),
         }
-
-        let glob = Pattern::new(pattern, Case::Sensitive);
-        let mut losses = self.read(&mut |pair| {
-            if glob.matches(&pair.key) {
-                take(pair)?;
-            }
-            Ok(())
-        })?;
-
-        losses.retain_keys(|key| glob.matches(key));
-        Ok(losses)
     }
 
     /// Works like [`Self::read`], for the pairs that match `pattern`. Fails if this endpoint
@@ -358,11 +348,24 @@ impl OpenEndpoint {
             return server.read(pattern, take);
         }
 
-        let glob = Pattern::new(pattern, Case::Sensitive);
-        let mut losses = self.read(&mut |pair| {
+        self.read_and_filter(pattern, take, |pair| {
             if pair.database == Database::default() && pair.key == MARKER_KEY {
                 return Err(unfinished());
             }
+            Ok(())
+        })
+    }
+
+    /// Passes every pair to `check`, and those that match `pattern` to `take`.
+    fn read_and_filter(
+        &mut self,
+        pattern: &[u8],
+        take: Take<'_>,
+        check: impl Fn(&Pair) -> Result<(), Failure>,
+    ) -> Result<Losses, Failure> {
+        let glob = Pattern::new(pattern, Case::Sensitive);
+        let mut losses = self.read(&mut |pair| {
+            check(&pair)?;
             if glob.matches(&pair.key) {
                 take(pair)?;
             }

@@ -31,7 +31,7 @@ pub struct RouteArgs {
     /// Send the call from your own account, which everyone can then link to it
     #[arg(long, conflicts_with = "relayer")]
     pay_gas_myself: bool,
-    /// Whether the call may reveal its user.
+    /// The option `--allow-link`.
     #[command(flatten)]
     pub link: LinkArgs,
 }
