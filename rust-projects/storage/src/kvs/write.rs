@@ -25,6 +25,9 @@ const MAX_SPARE_BYTES: usize = 1 << 20;
 const WRITE_BEHIND: u64 = 8 << 20;
 /// Maximum number of bytes that may wait for the committer before a writer commits them itself.
 const PENDING_BYTES: usize = 8 << 20;
+/// Maximum number of bytes that the committer copies to save system calls. The memory budget does
+/// not count this copy.
+const MAX_RUN_BYTES: usize = 1 << 20;
 
 /// The durability that a commit gives to the applied batches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -259,8 +262,8 @@ impl EngineInner {
         Ok(())
     }
 
-    /// Writes the frames at the start of `rest` that belong to one segment, with one call. Returns
-    /// the number of these frames.
+    /// Writes the frames at the start of `rest` that belong to one segment, with one call: as many
+    /// as fit into [`MAX_RUN_BYTES`], and at least one. Returns the number of these frames.
     fn write_run(
         &self,
         committer: &mut Committer,
@@ -273,21 +276,22 @@ impl EngineInner {
                 LogTask::Seal(_) => None,
             })
         };
-        let run = frames().count();
-        if run == 1 {
+        let mut run_bytes = 0;
+        let fitting = frames().take_while(|frame| {
+            run_bytes += frame.bytes.len();
+            run_bytes <= MAX_RUN_BYTES
+        });
+        let run = fitting.count();
+        if run <= 1 {
             self.write_at(first, &first.bytes)?;
             return Ok(1);
         }
 
         committer.buffer.clear();
-        for frame in frames() {
+        for frame in frames().take(run) {
             committer.buffer.extend_from_slice(&frame.bytes);
         }
         self.write_at(first, &committer.buffer)?;
-
-        if committer.buffer.capacity() > PENDING_BYTES {
-            committer.buffer = Vec::new();
-        }
         Ok(run)
     }
 

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use storage::file::fault::FaultFs;
+use storage::file::fault::{CrashMode, FaultFs, Operation};
 use storage::kvs::{Loader, LogEngine, Options};
 use storage::pool::{Ceilings, MemoryPool, Part};
-use storage::{Batch, Direction, Engine, KeyRange, Reader, Snapshots, SyncPolicy};
+use storage::{Batch, Direction, Durability, Engine, KeyRange, Reader, Snapshots, SyncPolicy};
 
 use crate::support;
 
@@ -209,6 +209,40 @@ fn cache_uses_free_memory_and_yields_it_to_a_request() {
 }
 
 #[test]
+fn commit_copies_only_small_frames_together() {
+    const VALUE_LENS: [usize; 7] = [10, 10, 2 << 20, 600 << 10, 600 << 10, 10, 10];
+    let disk = FaultFs::new();
+    let options = |disk: &FaultFs| Options {
+        segment_bytes: 8 << 20,
+        ..support::options(disk).with_sync(SyncPolicy::Always)
+    };
+    let engine = support::open_with(options(&disk)).unwrap();
+
+    for (number, len) in (0..).zip(VALUE_LENS) {
+        let mut batch = Batch::new();
+        batch.put(key(number, 8), vec![7; len]);
+        engine.submit(&batch).unwrap();
+    }
+    let earlier_operations = disk.log().len();
+    engine.commit().unwrap();
+
+    let log = disk.log();
+    let written_kib =
+        log[earlier_operations..]
+            .iter()
+            .filter_map(|record| match record.operation {
+                Operation::Write { len, .. } => Some(len >> 10),
+                _ => None,
+            });
+    assert_eq!(Vec::from_iter(written_kib), [0, 2048, 600, 600]);
+
+    let engine = support::open_with(options(&disk.crash(CrashMode::LoseAll))).unwrap();
+    for (number, len) in (0..).zip(VALUE_LENS) {
+        assert_eq!(engine.get(&key(number, 8)).unwrap().unwrap().len(), len);
+    }
+}
+
+#[test]
 fn loader_builds_no_index_until_the_engine_is_opened() {
     let disk = FaultFs::new();
     let pool = Arc::default();
@@ -220,7 +254,7 @@ fn loader_builds_no_index_until_the_engine_is_opened() {
     let index_bytes = loader.index_bytes();
     assert_eq!(pool.used(Part::Index), 0);
 
-    let disk = disk.crash(storage::file::fault::CrashMode::LoseAll);
+    let disk = disk.crash(CrashMode::LoseAll);
     let engine = support::open_with(options(&disk, &pool)).unwrap();
     assert!((index_bytes * 3 / 4..=index_bytes).contains(&charged(&engine)));
     for number in 0..KEYS {
