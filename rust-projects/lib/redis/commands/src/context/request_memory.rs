@@ -62,6 +62,20 @@ impl<'a> RequestMemory<'a> {
         self.reserve(self.held_bytes().saturating_add(bytes as u64))
     }
 
+    /// Reserves memory for a script's heap of `heap_bytes` and one copy of it, or for all that the
+    /// request holds if that is more. [`Self::check`] would stop a script that returns a large
+    /// value, because the value is then both in the heap and in a reply.
+    ///
+    /// # Errors
+    /// [`Error::TooLittleMemory`].
+    #[inline]
+    pub fn check_script(&self, heap_bytes: usize) -> Result<()> {
+        let held_bytes = self.held_bytes();
+        // The heap also has what earlier scripts have left.
+        let own_heap_bytes = held_bytes.min(heap_bytes as u64);
+        self.reserve(held_bytes.max(COPIES * own_heap_bytes))
+    }
+
     /// Returns the memory that a request can have now, in bytes.
     pub(crate) fn available_bytes(&self) -> usize {
         let bytes = self.pool.available().max(GUARANTEED_BYTES);

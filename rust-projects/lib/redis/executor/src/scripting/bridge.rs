@@ -124,6 +124,16 @@ pub(super) fn connect<T>(
     (result, bridge.reply)
 }
 
+/// Calls [`Calls::reserve_heap`] for the script that runs on this thread, if there is one. Only
+/// Lua's hook may call this function.
+pub(super) fn reserve_heap(heap_bytes: usize) {
+    if let Some(mut bridge) = CURRENT.get() {
+        // SAFETY: As in `dispatch`. The hook runs between two instructions of Lua code.
+        let bridge = unsafe { bridge.as_mut() };
+        bridge.calls.reserve_heap(heap_bytes, bridge.guard);
+    }
+}
+
 /// `redis.call`: executes a command. Raises an error reply as a Lua error.
 fn call(stack: Stack<'_>, bridge: &mut Bridge<'_, '_>) -> c_int {
     bridge.execute(stack, Calls::call);

@@ -49,6 +49,17 @@ impl<'a> Calls<'a> {
         }
     }
 
+    /// Reserves the server's memory for a Lua heap of `heap_bytes`, so that concurrent requests
+    /// cannot use it too. If they already have, the next check of `guard` stops the script.
+    pub(super) fn reserve_heap(&mut self, heap_bytes: usize, guard: &Guard) {
+        if let Some(memory) = self.context.memory
+            && let Err(error) = memory.check_script(heap_bytes)
+        {
+            self.failure.get_or_insert(error);
+            guard.fail();
+        }
+    }
+
     /// `redis.acl_check_cmd`: replies whether the user may send the command `args`.
     pub(super) fn is_permitted(&self, args: &[Bytes]) -> Reply {
         let user = self.context.user;

@@ -153,8 +153,8 @@ pub(super) struct Guard {
     max_text_bytes: AtomicUsize,
     max_bytes: AtomicUsize,
     exceeded: OnceLock<Limit>,
-    /// True if a command of the current script has failed. Unlike after an exceeded limit, the Lua
-    /// state can run further scripts.
+    /// True if [`Guard::fail`] has ended the current script. Unlike after an exceeded limit, the
+    /// Lua state can run further scripts.
     has_failed: AtomicBool,
     /// Total size of the errors of Rust functions so far. They are outside of Lua's memory, but
     /// only Lua's garbage collector frees them.
@@ -223,7 +223,8 @@ impl Guard {
         mlua::Error::runtime("the script was stopped")
     }
 
-    /// Makes all further checks of the current script fail, because one of its commands has failed.
+    /// Makes all further checks of the current script fail, because one of its commands has failed,
+    /// or the server has no memory left for it.
     pub(super) fn fail(&self) {
         self.has_failed.store(true, Ordering::Relaxed);
     }

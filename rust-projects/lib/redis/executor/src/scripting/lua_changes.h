@@ -30,6 +30,20 @@ static __thread unsigned int steps;
 
 #endif
 
+/* A few instructions can allocate many MiB. So the hook that checks the limits also runs after each
+ * large allocation. The only assertions of this file are those of `luaM_realloc_`. */
+#ifdef lmem_c
+
+#define LARGE_BLOCK_BYTES 8192
+
+typedef LUA_NUMBER lua_Number;
+#include "llimits.h"
+
+#undef lua_assert
+#define lua_assert(condition) (nsize >= LARGE_BLOCK_BYTES ? L->hookcount = 1 : 0)
+
+#endif
+
 /* Lua hashes only about 32 bytes of a long string, so similar JSON records all collide. Hash every
  * byte instead. A short string keeps Lua's hash, which decides the order of a table's keys. */
 #ifdef lstring_c

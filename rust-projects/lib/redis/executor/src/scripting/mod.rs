@@ -26,7 +26,8 @@
 //!   their replies back. `convert` turns the script's result into a reply.
 //! - `json`, `msgpack`, `structs` and `bit` are the libraries `cjson`, `cmsgpack`, `struct` and
 //!   `bit`. Like `bridge` and `standard`, they work directly on Lua's `stack`.
-//! - `lua_changes.h` lets the time limit interrupt Lua's pattern matching.
+//! - `lua_changes.h` lets the limits interrupt Lua's pattern matching and a series of large
+//!   allocations.
 
 mod bit;
 mod bridge;

@@ -19,7 +19,7 @@ use super::script::{Kind, Script};
 use super::standard::{self, Random};
 use super::{Clock, Failure, Result, bit, bridge, convert, json, msgpack, refuse, structs};
 
-/// Number of Lua instructions between two checks of the time.
+/// Number of Lua instructions between two checks of the time and the server's memory.
 const CHECK_INSTRUCTIONS: u32 = 1000;
 /// If compiled scripts and garbage use more than this many bytes, the Lua state is not reused for
 /// the next script.
@@ -96,9 +96,10 @@ impl Sandbox {
         let (run, register_functions) = setup.call((host, cjson, reset_cjson))?;
 
         let triggers = HookTriggers::new().every_nth_instruction(CHECK_INSTRUCTIONS);
-        let timer = Arc::clone(&guard);
-        lua.set_global_hook(triggers, move |_, _| {
-            timer.check().map(|()| VmState::Continue)
+        let hook_guard = Arc::clone(&guard);
+        lua.set_global_hook(triggers, move |lua, _| {
+            bridge::reserve_heap(lua.used_memory());
+            hook_guard.check().map(|()| VmState::Continue)
         })?;
         Ok(Self {
             guard,

@@ -1,6 +1,7 @@
-use commands::{Command, Database, LocalState};
+use commands::{Command, Database, LocalState, RequestMemory};
 use proptest::prelude::*;
 use resp::Protocol;
+use storage::pool::{Ceilings, count_allocation};
 use storage::{Direction, Engine, KeyRange, Limits, MemoryEngine, Reader};
 
 use super::*;
@@ -34,6 +35,8 @@ struct Store {
     scripts: Interpreter,
     local: LocalState,
     is_full: bool,
+    /// What each request seems to allocate. The allocator of these tests counts nothing.
+    request_bytes: i64,
 }
 
 impl Store {
@@ -45,6 +48,7 @@ impl Store {
             scripts,
             local: LocalState::default(),
             is_full: false,
+            request_bytes: 0,
         }
     }
 
@@ -53,6 +57,10 @@ impl Store {
             .iter()
             .map(|arg| Bytes::copy_from_slice(arg.as_ref()))
             .collect();
+
+        let memory = RequestMemory::new(self.local.memory());
+        count_allocation(self.request_bytes);
+
         let context = Context {
             reader: &self.engine,
             now: commands::clock::StoreTime::at(1),
@@ -61,7 +69,7 @@ impl Store {
             scripts: Some(&self.scripts),
             max_reply_bytes: usize::MAX,
             database: Database::default(),
-            memory: None,
+            memory: Some(&memory),
             is_full: self.is_full,
             touches_keys: true,
             local: &self.local,
@@ -251,6 +259,27 @@ fn script_cannot_evade_the_memory_limits() {
         ("local t = {} t.map = t return t", Limit::Depth),
     ] {
         store.expect_stop(&format!("local big = ('a'):rep(1e6) {code}"), limit);
+    }
+}
+
+#[test]
+fn heap_needs_free_memory_even_if_the_script_calls_no_command() {
+    let many_small = "local all = {} for i = 1, 400 do all[i] = {i} end return 1";
+    let one_large = "local text = ('x'):rep(1e4) return 1";
+    let caught = "pcall(function() return #('x'):rep(1e4) end) return 1";
+
+    for code in [many_small, one_large, caught] {
+        let reply_within = |total| {
+            let mut store = Store::new(stopped_clock);
+            store.request_bytes = 100 << 20;
+            let ceilings = Ceilings { total, resident: 0 };
+            store.local.memory().set_ceilings(ceilings);
+            store.eval(code)
+        };
+
+        assert_eq!(reply_within(200 << 20), ":1");
+        let reply = reply_within(50 << 20);
+        assert!(reply.contains("the 50 MiB of memory"), "{code}: {reply}");
     }
 }
 
