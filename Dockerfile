@@ -13,7 +13,7 @@ ARG BASE=debian:bookworm-slim
 # The stage that supplies the programs: `source` or `archive`.
 ARG PROGRAMS=source
 
-FROM rust:1.95.0-bookworm AS source
+FROM rust:1.100.1-bookworm AS source
 WORKDIR /source
 COPY . .
 RUN rustup component add llvm-tools && packaging/build-store /programs dist --all-features

@@ -19,6 +19,8 @@ mod tidy;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
+// Only its effect on features is needed.
+use unify_features as _;
 
 use crate::run::Error;
 

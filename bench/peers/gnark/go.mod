@@ -1,6 +1,6 @@
 module keyproof/gnark
 
-go 1.24.0
+go 1.27
 
 require (
 	github.com/consensys/gnark v0.14.0

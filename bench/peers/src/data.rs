@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use rand::rngs::SmallRng;
 use rand::seq::SliceRandom;
-use rand::{Rng, RngCore, SeedableRng};
+use rand::{Rng, RngExt, SeedableRng};
 use serde::{Deserialize, Serialize};
 
 /// Length of the keys of [`Pairs`], in bytes.

@@ -209,7 +209,7 @@ impl Store for redb::Database {
 
 impl Lookup for redb::ReadOnlyTable<&'static [u8], &'static [u8]> {
     fn holds(&self, key: &[u8], expected: &[u8]) -> Result<bool> {
-        let value = self.get(key)?;
+        let value = redb::ReadableTable::get(self, key)?;
         Ok(value.is_some_and(|value| value.value() == expected))
     }
 }

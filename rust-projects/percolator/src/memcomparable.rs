@@ -51,15 +51,14 @@ pub fn decoded(bytes: &[u8]) -> Option<Vec<u8>> {
 
 /// Appends the encoded form of `bytes` to `out`.
 pub(crate) fn encode(bytes: &[u8], out: &mut Vec<u8>) {
-    let mut groups = bytes.chunks_exact(GROUP_BYTES);
-    for group in &mut groups {
+    let (groups, rest) = bytes.as_chunks::<GROUP_BYTES>();
+    for group in groups {
         out.extend_from_slice(group);
         out.push(FULL_GROUP_MARKER);
     }
 
     // The last group is never full: a string whose length is a multiple of eight gets a group of
     // padding.
-    let rest = groups.remainder();
     let padding = GROUP_BYTES - rest.len();
     out.extend_from_slice(rest);
     out.extend_from_slice(&[0; GROUP_BYTES][..padding]);

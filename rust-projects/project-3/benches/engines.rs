@@ -11,7 +11,7 @@ use project_3::KvsEngine;
 use project_3::engine::Store;
 use rand::distr::{Alphanumeric, SampleString};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use storage::kvs::{LogEngine, Options};
 use storage::{Durability, SledEngine, SyncPolicy};
 use tempfile::TempDir;

@@ -74,7 +74,7 @@ fn plain_gas(
     for node in 0..size {
         let key = ecdsa::SigningKey::from_slice(keccak256(node.to_be_bytes()).as_slice())
             .map_err(|error| error.to_string())?;
-        let point = key.verifying_key().to_encoded_point(false);
+        let point = key.verifying_key().to_sec1_point(false);
         members.push(Address::from_raw_public_key(&point.as_bytes()[1..]));
         keys.push(key);
     }
@@ -92,9 +92,7 @@ fn plain_gas(
 
     let mut signatures = vec![[B256::ZERO; 2]; size];
     for (key, place) in keys.iter().zip(&mut signatures).take(signers) {
-        let (signature, recovery) = key
-            .sign_prehash_recoverable(digest.as_slice())
-            .map_err(|error| error.to_string())?;
+        let (signature, recovery) = key.sign_prehash_recoverable(digest.as_slice());
         let (r, mut s) = signature.split_bytes();
         // The highest bit of s carries the parity of y (EIP-2098).
         s[0] |= u8::from(recovery.is_y_odd()) << 7;

@@ -221,7 +221,6 @@ impl Ledger {
     }
 
     /// Returns the operations of the [waiting](Self::waiting) requests.
-    #[must_use]
     pub fn waiting_operations(&self) -> impl DoubleEndedIterator<Item = Operation> {
         self.waiting()
             .iter()
@@ -311,9 +310,7 @@ impl Ledger {
     fn identity(&self, Operation { from, to, .. }: Operation) -> Fr {
         let users = [from, to].map(|account| {
             let opening = self.opening(account);
-            opening
-                .map(|opening| (opening.request.sender, opening.request.key))
-                .unwrap_or_default()
+            opening.map_or_default(|opening| (opening.request.sender, opening.request.key))
         });
         Fr::from_be_bytes_mod_order(keccak256(users.abi_encode()).as_slice())
     }

@@ -6,7 +6,7 @@
 use std::time::{Duration, Instant};
 
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::connection::Connection;
 use super::{CACHE_MIB, Program, Server, SyncPolicy, compare_builds};

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use rand::distr::{Alphanumeric, SampleString};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::{Program, Server, SyncPolicy, compare_builds};
 use crate::data::VALUE_BYTES;

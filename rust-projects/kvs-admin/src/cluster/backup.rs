@@ -77,7 +77,7 @@ pub(crate) async fn backup(
 
     publish(&partial, file)?;
     let unapplied_entries = last_index.map(|last| last.saturating_sub(head.index));
-    let remark = unapplied_entries.map(stale_remark).unwrap_or_default();
+    let remark = unapplied_entries.map_or_default(stale_remark);
     Ok(BackupReport {
         unapplied_entries,
         ..report(file, bytes, &head, &remark)

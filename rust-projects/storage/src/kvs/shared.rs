@@ -57,8 +57,8 @@ pub(super) struct EngineInner {
     pub(super) reserve: Arc<Reserve>,
     /// The ids that the list of segments on the disk contains; empty if they are unknown.
     pub(super) listed: Mutex<Vec<u32>>,
-    /// Background work takes this lock for one slice after the other. With the mutex of the
-    /// standard library, which is unfair, a client would wait until all slices are done.
+    /// Background work takes this lock for one slice after the other. It unlocks fairly, which the
+    /// standard library's mutex cannot, so that a client does not wait until all slices are done.
     pub(super) writer: parking_lot::Mutex<Writer>,
     /// Held while batches are written to a file, and while their commit syncs it.
     pub(super) committer: Mutex<Committer>,

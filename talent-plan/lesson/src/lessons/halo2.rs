@@ -401,7 +401,7 @@ const PROVE: Rule = Rule {
     why: "the proof is the transcript that `create_proof` writes for the order and the whole instance column, with new random numbers.\nThe verifier computes its key from rules.rs alone, so prover.rs must not add rules.",
     hint: Hint {
         question: "Which circuit has no values, and which has the order? Where does `create_proof` put the proof?",
-        idea: "Call `keygen_vk` and `keygen_pk` with `Bill::Honest(Order::default())`. Pass `Bill::Honest(order)`, the instance column, `OsRng` and an empty transcript to `create_proof`. Return `transcript.finalize()`.",
+        idea: "Call `keygen_vk` and `keygen_pk` with `Bill::Honest(Order::default())`. Pass `Bill::Honest(order)`, the instance column, `rng()` and an empty transcript to `create_proof`. Return `transcript.finalize()`.",
         solution: ("halo2/rust/src/prover.rs", "fn prove"),
     },
 };

@@ -110,11 +110,3 @@ func (r *Raft) commit(index int) {
 		r.answer.Apply = append(r.answer.Apply, Apply{r.commitIndex, r.log.entries[r.commitIndex].Command})
 	}
 }
-
-// min returns the smaller number. It is built in only from Go 1.21 on.
-func min(a, b int) int {
-	if a < b {
-		return a
-	}
-	return b
-}

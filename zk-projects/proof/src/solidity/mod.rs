@@ -315,8 +315,5 @@ pub fn signature(abi: Abi, inputs: usize) -> String {
 }
 
 fn to_words(bytes: &[u8]) -> Vec<Word> {
-    let words = bytes.chunks_exact(32);
-    words
-        .map(|word| word.try_into().expect("chunks of 32 bytes"))
-        .collect()
+    bytes.as_chunks().0.to_vec()
 }

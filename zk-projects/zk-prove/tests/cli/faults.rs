@@ -368,6 +368,7 @@ fn https_works_only_with_a_trusted_certificate() {
     let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
     fs::write(scene.anvil.home().join("root.pem"), own.cert.pem()).unwrap();
     let key = PrivateKeyDer::from(own.signing_key);
+    #[expect(deprecated, reason = "we do without post-quantum key exchange")]
     let config = ServerConfig::builder()
         .with_no_client_auth()
         .with_single_cert(vec![own.cert.into()], key);

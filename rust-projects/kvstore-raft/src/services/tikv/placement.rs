@@ -101,7 +101,7 @@ impl PlacementService {
         choose: impl FnOnce(&[Region]) -> Option<&Region>,
     ) -> RpcResult<pb::GetRegionResponse> {
         let (all, describe) = self.regions().await?;
-        let found = choose(&all).map(describe).unwrap_or_default();
+        let found = choose(&all).map_or_default(describe);
         let header = match found.region {
             Some(_) => self.header(),
             None => self.header_with(

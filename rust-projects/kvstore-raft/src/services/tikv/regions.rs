@@ -84,10 +84,7 @@ pub(super) fn all(view: &ClusterState) -> impl Iterator<Item = Region> {
 
     std::iter::from_fn(move || {
         let (id, start) = starts.next()?;
-        let end = starts
-            .peek()
-            .map(|(_, end)| end.clone())
-            .unwrap_or_default();
+        let end = starts.peek().map_or_default(|(_, end)| end.clone());
         Some(Region {
             id,
             start,

@@ -88,7 +88,7 @@ impl Claim {
             integer(self.index),
             integer(self.time_ms),
             keccak(&self.key),
-            self.value.as_deref().map(keccak).unwrap_or_default(),
+            self.value.as_deref().map_or_default(keccak),
         ])
     }
 }

@@ -37,7 +37,9 @@ pub(crate) enum Content {
 
 /// Encodes `payload` as a frame whose header is still missing. Reuses the memory of `buffer`.
 pub(crate) fn encode(payload: &impl Serialize, buffer: Vec<u8>) -> Vec<u8> {
-    postcard::to_io(payload, begin_frame(buffer)).expect("writing to a vector cannot fail")
+    let mut frame = begin_frame(buffer);
+    postcard::to_extend(payload, &mut frame).expect("writing to a vector cannot fail");
+    frame
 }
 
 /// Decodes a frame with a correct checksum.

@@ -81,9 +81,7 @@ pub(crate) fn start(
 ) -> Result<Reply> {
     let existed = keys.iter().map(|key| exists(key, context).map(u8::from));
     let existed = existed.collect::<Result<Vec<_>>>()?;
-    let since = watcher
-        .map(|watcher| watcher.watch(keys))
-        .unwrap_or_default();
+    let since = watcher.map_or_default(|watcher| watcher.watch(keys));
 
     let epoch = since.epoch.to_be_bytes();
     let position = since.position.to_be_bytes();

@@ -446,7 +446,7 @@ fn value(word: &str) -> Bytes {
 }
 
 fn range(from: &str, to: &str) -> KeyRange {
-    let bound = |word| Some(key(word)).filter(|_| word != "-");
+    let bound = |word| (word != "-").then(|| key(word));
     KeyRange {
         start: bound(from).map_or(Bound::Unbounded, Bound::Included),
         end: bound(to).map_or(Bound::Unbounded, Bound::Excluded),

@@ -44,9 +44,11 @@ mod version;
 
 use std::fmt;
 use std::ops::Range;
+use std::ptr;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use parking_lot::RwLockReadGuard;
 
 pub(super) use self::builder::Builder;
 use self::builder::{Cut, Packer};
@@ -135,15 +137,23 @@ impl Index {
     ) -> [Option<T>; GROUP] {
         let top = self.top.load();
 
-        // Take all locks first, because locking waits for the earlier loads. Several keys may have
-        // the same lock.
-        let mids: [_; GROUP] = std::array::from_fn(|_| {
+        // Take all locks first, because locking waits for the earlier loads. Keys with the same
+        // middle node share a guard: a second read lock would deadlock with a waiting writer.
+        let mut guards: [Option<RwLockReadGuard<'_, Mid>>; GROUP] = Default::default();
+        let slots: [_; GROUP] = std::array::from_fn(|_| {
             let key = keys.next()?;
-            Some((key, top.mid_for(key).read_recursive()))
+            let lock = top.mid_for(key);
+            let is_same = |guard| ptr::eq(RwLockReadGuard::rwlock(guard), lock);
+            let slot = guards
+                .iter()
+                .position(|slot| slot.as_ref().is_none_or(is_same))?;
+            guards[slot].get_or_insert_with(|| lock.read());
+            Some((key, slot))
         });
-        let leaves = mids.each_ref().map(|found| {
-            let (key, mid) = found.as_ref()?;
-            Some((*key, &*mid.children[mid.bounds.child_for(key)].leaf))
+        let leaves = slots.map(|found| {
+            let (key, slot) = found?;
+            let mid = guards[slot].as_ref()?;
+            Some((key, &*mid.children[mid.bounds.child_for(key)].leaf))
         });
         leaves.iter().flatten().for_each(|(_, leaf)| leaf.warm());
 
@@ -296,7 +306,7 @@ impl Index {
     pub(super) fn size_of_mid(&self, mid_at: usize) -> Size {
         let top = self.top.load();
         let mid = top.mids.get(mid_at);
-        mid.map(|mid| mid.read().size).unwrap_or_default()
+        mid.map_or_default(|mid| mid.read().size)
     }
 
     /// Copies the keys of the middle node with the index `turn`, modulo their number, into packed

@@ -435,6 +435,11 @@ fn concurrent_readers_see_all_that_was_set_before() {
                     index.get(&scattered(number), || seq).unwrap().offset,
                     number
                 );
+
+                // The keys of this group have the same lock.
+                let key = scattered(number);
+                let group = index.get_group([&key[..]; GROUP].into_iter());
+                assert_eq!(group.map(|found| found.unwrap().offset), [number; GROUP]);
             }
             let visibility = Visibility::up_to(seq);
             let counts = NodeCounts::default();

@@ -114,7 +114,7 @@ impl Nemesis {
         changes.retain(|change| self.confirmed.contains_key(change));
 
         // Use each pair of neighbours only once, because a change makes its description stale.
-        let mut pairs = Vec::from_iter(own.chunks_exact(2));
+        let mut pairs = Vec::from_iter(own.as_chunks::<2>().0);
         pairs.shuffle(&mut rand::rng());
         for change in changes {
             let result = match change {

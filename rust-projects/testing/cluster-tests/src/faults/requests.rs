@@ -51,7 +51,7 @@ pub(crate) async fn send_expensive(shared: Arc<Shared>) {
     ];
 
     // Rotate the nodes after each round, so that each node gets each request.
-    for round in 0_usize.. {
+    for round in (0..shared.addrs.len()).cycle() {
         for (number, request) in requests.iter().enumerate() {
             send(shared.addrs[(round + number) % shared.addrs.len()], request).await;
             sleep(Duration::from_millis(100)).await;

@@ -97,7 +97,7 @@ fn python_client_resolves_the_locks_of_killed_clients() {
 }
 
 #[test]
-#[ignore = "needs Go 1.25, and downloads modules"]
+#[ignore = "needs Go 1.27, and downloads modules"]
 fn go_client_transfers_money_through_a_killed_leader() {
     let directory = tempfile::tempdir().unwrap();
     let bank = directory.path().join("bank");

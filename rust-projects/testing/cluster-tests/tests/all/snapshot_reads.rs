@@ -11,7 +11,7 @@ use std::thread;
 
 use executor::Budget;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use resp::{Client, Reply};
 use simulation::history::{self, Call, Operation, Response, Verdict};
 use test_support::{Cluster, Process, ask, connect, free_addrs, number, size, wait_until};

@@ -1,7 +1,7 @@
 //! The headers, validators and Merkle trees of the chain that the light client follows.
 
+use ecdsa::hazmat::sign_prehashed_rfc6979;
 use k256::ecdsa::SigningKey;
-use k256::ecdsa::hazmat::SignPrimitive;
 use k256::sha2::{Digest, Sha256};
 use serde_json::{Value, json};
 use simulation::Random;
@@ -62,8 +62,7 @@ impl Validator {
     pub(super) fn sign(&self, random: &mut Random, header: &Header) -> String {
         let secret = self.secret.as_nonzero_scalar();
         let noise = random_hash(random);
-        let signed = secret.try_sign_prehashed_rfc6979::<Sha256>(&header.hash().into(), &noise);
-        let (signature, _) = signed.expect("a valid key signs");
+        let (signature, _) = sign_prehashed_rfc6979::<_, Sha256>(secret, &header.hash(), &noise);
         hex::encode(signature.to_bytes())
     }
 
@@ -73,7 +72,7 @@ impl Validator {
 
     fn key(&self) -> Vec<u8> {
         let compress = true;
-        let point = self.secret.verifying_key().to_encoded_point(compress);
+        let point = self.secret.verifying_key().to_sec1_point(compress);
         point.as_bytes().to_vec()
     }
 }

@@ -313,7 +313,7 @@ impl<'a> Cluster<'a> {
         self.run_until(CALL_LIMIT, |cluster| !cluster.is_busy(client))?;
         self.take_result(client).ok_or_else(|| {
             let call = self.nodes.get(client).and_then(|node| node.call.as_ref());
-            let expected = format!("a result of `{}`", call.map(fields).unwrap_or_default());
+            let expected = format!("a result of `{}`", call.map_or_default(fields));
             let why = "A call must return within 10 s while its client can reach the oracle and the stores of its keys.";
             self.failure(client, &expected, "no result after 10 s of simulated time", why)
         })

@@ -8,7 +8,7 @@ use halo2_proofs::pasta::{EqAffine, Fp};
 use halo2_proofs::plonk::{Error, ProvingKey, create_proof, keygen_pk, keygen_vk};
 use halo2_proofs::poly::commitment::Params;
 use halo2_proofs::transcript::Blake2bWrite;
-use rand_core::OsRng;
+use rand::rng;
 
 use crate::table::{Bill, Config, ITEMS, Order, Row};
 

@@ -187,8 +187,8 @@ pub fn is_larger<F: Field>(y: F) -> bool {
 
 fn limbs(bytes: &[u8]) -> [u64; 4] {
     let mut limbs = [0; 4];
-    for (limb, eight) in limbs.iter_mut().zip(bytes.chunks_exact(8)) {
-        *limb = u64::from_le_bytes(eight.try_into().expect("chunks of eight bytes"));
+    for (limb, eight) in limbs.iter_mut().zip(bytes.as_chunks().0) {
+        *limb = u64::from_le_bytes(*eight);
     }
     limbs
 }

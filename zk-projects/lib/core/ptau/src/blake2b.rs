@@ -93,8 +93,8 @@ impl Blake2b {
         self.compress(BlockKind::Last);
 
         let mut hash = [0; 64];
-        for (bytes, word) in hash.chunks_exact_mut(8).zip(self.chain) {
-            bytes.copy_from_slice(&word.to_le_bytes());
+        for (bytes, word) in hash.as_chunks_mut().0.iter_mut().zip(self.chain) {
+            *bytes = word.to_le_bytes();
         }
         hash
     }
@@ -106,8 +106,8 @@ impl Blake2b {
         state[..self.filled].copy_from_slice(&self.block[..self.filled]);
         let counters = [self.compressed, self.filled as u64];
         let words = self.chain.iter().chain(&counters);
-        for (bytes, word) in state[BLOCK..].chunks_exact_mut(8).zip(words) {
-            bytes.copy_from_slice(&word.to_le_bytes());
+        for (bytes, word) in state[BLOCK..].as_chunks_mut().0.iter_mut().zip(words) {
+            *bytes = word.to_le_bytes();
         }
         state
     }
@@ -116,8 +116,8 @@ impl Blake2b {
     /// it can hold.
     pub(crate) fn resume(state: &[u8; STATE_BYTES]) -> Option<Self> {
         let mut words = [0; 10];
-        for (word, bytes) in words.iter_mut().zip(state[BLOCK..].chunks_exact(8)) {
-            *word = u64::from_le_bytes(bytes.try_into().expect("eight bytes"));
+        for (word, bytes) in words.iter_mut().zip(state[BLOCK..].as_chunks().0) {
+            *word = u64::from_le_bytes(*bytes);
         }
         let [chain @ .., compressed, filled] = words;
         let filled = usize::try_from(filled)
@@ -135,8 +135,8 @@ impl Blake2b {
     /// Compresses the block (RFC 7693, section 3.2).
     fn compress(&mut self, kind: BlockKind) {
         let mut message = [0; 16];
-        for (word, bytes) in message.iter_mut().zip(self.block.chunks_exact(8)) {
-            *word = u64::from_le_bytes(bytes.try_into().expect("eight bytes"));
+        for (word, bytes) in message.iter_mut().zip(self.block.as_chunks().0) {
+            *word = u64::from_le_bytes(*bytes);
         }
 
         let mut v = [0; 16];

@@ -27,9 +27,9 @@ use rand_chacha::rand_core::{RngCore, SeedableRng};
 /// If there are fewer than 32 bytes.
 pub(crate) fn from_hash(hash: &[u8]) -> ChaCha20Rng {
     let mut seed = [0; 32];
-    for (word, of_hash) in seed.chunks_exact_mut(4).zip(hash[..32].chunks_exact(4)) {
-        let value = u32::from_be_bytes(of_hash.try_into().expect("four bytes"));
-        word.copy_from_slice(&value.to_le_bytes());
+    let (words, _) = seed.as_chunks_mut();
+    for (word, of_hash) in words.iter_mut().zip(hash[..32].as_chunks().0) {
+        *word = u32::from_be_bytes(*of_hash).to_le_bytes();
     }
     ChaCha20Rng::from_seed(seed)
 }

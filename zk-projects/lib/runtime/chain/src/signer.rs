@@ -41,7 +41,7 @@ impl Signer {
         let key = key.map_err(|_| Error::file(path)(INVALID))?;
 
         // The first byte of an uncompressed point only names its format.
-        let point = key.verifying_key().to_encoded_point(false);
+        let point = key.verifying_key().to_sec1_point(false);
         Ok(Self {
             address: Address::from_raw_public_key(&point.as_bytes()[1..]),
             key: Some(key),
@@ -63,8 +63,7 @@ impl Signer {
     /// Returns the signed and encoded transaction, or `None` if the node has to sign it.
     pub(crate) fn sign(&self, transaction: TxEip1559) -> Option<Bytes> {
         let hash = transaction.signature_hash();
-        let signed = self.key.as_ref()?.sign_prehash_recoverable(hash.as_slice());
-        let (signature, recovery) = signed.expect("the hash has 32 bytes");
+        let (signature, recovery) = self.key.as_ref()?.sign_prehash_recoverable(hash.as_slice());
         let signature =
             Signature::from_bytes_and_parity(&signature.to_bytes(), recovery.is_y_odd());
 

@@ -358,9 +358,12 @@ fn tls() -> TlsConfig {
     let roots = roots
         .iter()
         .map(|root| Certificate::from_der(root).to_owned());
+
+    #[expect(deprecated, reason = "we do without post-quantum key exchange")]
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
     TlsConfig::builder()
         .root_certs(roots.into())
-        .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        .unversioned_rustls_crypto_provider(provider)
         .build()
 }
 

@@ -212,6 +212,7 @@ fn acceptor(cert: &Path, key: &Path) -> Result<TlsAcceptor, ServerError> {
     let private = PrivateKeyDer::from_pem_slice(&secrets::read_private(key)?);
     let private = private.map_err(|_| invalid(key, "expected a private key (PEM)".to_owned()))?;
 
+    #[expect(deprecated, reason = "we do without post-quantum key exchange")]
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let config = rustls::ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()

@@ -2,7 +2,7 @@
 
 use rand::rngs::SmallRng;
 use rand::seq::SliceRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use storage::file::fault::CrashMode;
 
 use super::*;

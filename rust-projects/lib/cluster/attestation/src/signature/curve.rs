@@ -1,25 +1,25 @@
 //! Baby Jubjub: the curve `a x^2 + y^2 = 1 + d x^2 y^2` of
 //! [EIP-2494](https://eips.ethereum.org/EIPS/eip-2494).
 
-use crypto_bigint::modular::constant_mod::Residue;
-use crypto_bigint::subtle::ConditionallySelectable;
-use crypto_bigint::{U256, impl_modulus};
+use crypto_bigint::ctutils::CtAssign;
+use crypto_bigint::modular::ConstMontyForm;
+use crypto_bigint::{U256, const_monty_params};
 
-impl_modulus!(
+const_monty_params!(
     FieldOrder,
     U256,
     "30644e72e131a029b85045b68181585d2833e84879b9709143e1f593f0000001"
 );
-impl_modulus!(
+const_monty_params!(
     GroupOrder,
     U256,
     "060c89ce5c263405370a08b6d0302b0bab3eedb83920ee0a677297dc392126f1"
 );
 
 /// An element of BN254's scalar field, in which circuits compute.
-pub(super) type Element = Residue<FieldOrder, { U256::LIMBS }>;
+pub(super) type Element = ConstMontyForm<FieldOrder, { U256::LIMBS }>;
 /// A number modulo the order of [`G`].
-pub(super) type Scalar = Residue<GroupOrder, { U256::LIMBS }>;
+pub(super) type Scalar = ConstMontyForm<GroupOrder, { U256::LIMBS }>;
 
 const A: Element = Element::new(&U256::from_u32(168_700));
 const D: Element = Element::new(&U256::from_u32(168_696));
@@ -63,7 +63,7 @@ impl Point {
     }
 
     pub(super) fn affine(&self) -> [Element; 2] {
-        let (inverse, _) = self.z.invert();
+        let inverse = self.z.invert().expect("z is never 0");
         [self.x * inverse, self.y * inverse]
     }
 
@@ -103,10 +103,10 @@ impl Point {
 
             // Always add, and keep the sum only if the bit is set.
             let sum = result.plus(self);
-            let bit = factor.bit(index).into();
-            result.x.conditional_assign(&sum.x, bit);
-            result.y.conditional_assign(&sum.y, bit);
-            result.z.conditional_assign(&sum.z, bit);
+            let bit = factor.bit(index);
+            result.x.ct_assign(&sum.x, bit);
+            result.y.ct_assign(&sum.y, bit);
+            result.z.ct_assign(&sum.z, bit);
         }
         result
     }

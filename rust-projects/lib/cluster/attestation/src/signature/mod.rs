@@ -14,14 +14,13 @@ mod poseidon;
 
 use std::fmt;
 
-use crypto_bigint::modular::constant_mod::ResidueParams;
+use crypto_bigint::U256;
 use crypto_bigint::zeroize::Zeroizing;
-use crypto_bigint::{Encoding, U256};
 use serde::{Deserialize, Serialize};
 use sha3::{Digest, Sha3_512};
 
 use crate::{Address, Hash, digest, keccak};
-use curve::{Element, FieldOrder, G, GroupOrder, Point, Scalar};
+use curve::{Element, G, Point, Scalar};
 
 /// The secret key of a node. Its memory is wiped when it is dropped.
 pub struct SigningKey {
@@ -85,9 +84,9 @@ impl Signature {
     /// signatures that the circuit refuses, because one of them would make a handover unprovable.
     #[must_use]
     pub fn signer(&self, cluster: u128, message: &Hash) -> Option<Address> {
-        let [coordinates @ .., s] = self.words().map(U256::from_be_bytes);
-        let is_unreduced = |coordinate: &U256| *coordinate >= FieldOrder::MODULUS;
-        if s >= GroupOrder::MODULUS || coordinates.iter().any(is_unreduced) {
+        let [coordinates @ .., s] = self.words().map(|word| U256::from_be_slice(&word));
+        let is_unreduced = |coordinate: &U256| *coordinate >= *Element::MODULUS;
+        if s >= *Scalar::MODULUS || coordinates.iter().any(is_unreduced) {
             return None;
         }
 
@@ -115,7 +114,7 @@ pub(crate) fn hash_members<'a>(members: impl Iterator<Item = &'a Address>) -> Ha
     let hash = members.fold(Element::ZERO, |hash, member| {
         poseidon::hash2([hash, member])
     });
-    hash.retrieve().to_be_bytes()
+    hash.retrieve().to_be_bytes().into()
 }
 
 /// Derives the secret key, or the nonce for a digest. Reduces 512 bits, because a biased nonce
@@ -136,7 +135,7 @@ fn challenge([rx, ry]: [Element; 2], [ax, ay]: [Element; 2], digest: &Hash) -> U
 }
 
 fn address(key: [Element; 2]) -> Address {
-    poseidon::hash2(key).retrieve().to_be_bytes()
+    poseidon::hash2(key).retrieve().to_be_bytes().into()
 }
 
 fn element(word: &Hash) -> Element {
@@ -150,7 +149,7 @@ mod tests {
     fn signature_of(numbers: [U256; 5]) -> Signature {
         Signature(
             numbers
-                .map(|it| it.to_be_bytes())
+                .map(|it| it.to_be_bytes().to_vec())
                 .concat()
                 .try_into()
                 .unwrap(),
@@ -176,8 +175,8 @@ mod tests {
     fn changed_or_unreduced_number_is_refused() {
         let valid = SigningKey::derive(b"secret").sign(7, &[1; 32]);
         for index in 0..5 {
-            for change in [U256::ONE, FieldOrder::MODULUS, GroupOrder::MODULUS] {
-                let mut numbers = valid.words().map(U256::from_be_bytes);
+            for change in [U256::ONE, *Element::MODULUS, *Scalar::MODULUS] {
+                let mut numbers = valid.words().map(|word| U256::from_be_slice(&word));
                 numbers[index] = numbers[index].wrapping_add(&change);
                 assert_eq!(signature_of(numbers).signer(7, &[1; 32]), None);
             }

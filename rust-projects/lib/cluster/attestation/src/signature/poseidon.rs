@@ -4,9 +4,8 @@ use std::sync::LazyLock;
 use std::{array, iter};
 
 use crypto_bigint::U256;
-use crypto_bigint::modular::constant_mod::ResidueParams;
 
-use super::curve::{Element, FieldOrder};
+use super::curve::Element;
 
 const FULL_ROUNDS: usize = 8;
 const HASH2_PARTIAL_ROUNDS: usize = 57;
@@ -41,7 +40,7 @@ impl<const WIDTH: usize> Permutation<WIDTH> {
         let ys: [Element; WIDTH] = array::from_fn(|_| Element::new(&grain.number()));
         Self {
             round_constants,
-            matrix: xs.map(|x| ys.map(|y| (x + y).invert().0)),
+            matrix: xs.map(|x| ys.map(|y| (x + y).invert().expect("no sum is 0"))),
         }
     }
 
@@ -109,7 +108,7 @@ impl Grain {
     fn uniform(&mut self) -> Element {
         loop {
             let number = self.number();
-            if number < FieldOrder::MODULUS {
+            if number < *Element::MODULUS {
                 return Element::new(&number);
             }
         }

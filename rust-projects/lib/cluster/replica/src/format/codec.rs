@@ -36,7 +36,7 @@ pub(crate) fn decode<'a, T: Deserialize<'a>>(mut bytes: &'a [u8]) -> Result<T, M
 
 /// Appends a value to `out`.
 pub(crate) fn put(out: &mut Vec<u8>, value: &impl Serialize) {
-    postcard::to_io(value, out).expect("writing to a vector cannot fail");
+    postcard::to_extend(value, out).expect("writing to a vector cannot fail");
 }
 
 /// Takes a value from the start of `input`.

@@ -11,12 +11,9 @@ use storage::pool::{ROUNDING_BYTES, count_allocation};
 
 /// Alignment that `mi_malloc` guarantees for blocks of at least this size (`MI_MAX_ALIGN_SIZE`).
 const NATURAL_ALIGNMENT: usize = 16;
-/// The option `mi_option_purge_delay`, which the bindings lack, and its default in milliseconds.
-const PURGE_DELAY: mimalloc::mi_option_t = 15;
+/// The default of `mi_option_purge_delay`, in milliseconds.
 const PURGE_DELAY_MS: c_long = 1000;
-/// The option `mi_option_page_max_reclaim`, and the value for it: a number of pages for each thread
-/// and size class.
-const PAGE_MAX_RECLAIM: mimalloc::mi_option_t = 41;
+/// The value for `mi_option_page_max_reclaim`: a number of pages for each thread and size class.
 const OWNED_PAGES: c_long = 8;
 
 /// mimalloc as a global allocator. Unlike the crate `mimalloc`, it takes the slower path for
@@ -80,7 +77,7 @@ unsafe impl GlobalAlloc for Allocator {
 /// compaction or defragmentation frees later.
 pub(crate) fn limit_owned_pages() {
     // SAFETY: As in `keep_free_pages`.
-    unsafe { mimalloc::mi_option_set(PAGE_MAX_RECLAIM, OWNED_PAGES) };
+    unsafe { mimalloc::mi_option_set(mimalloc::mi_option_page_max_reclaim, OWNED_PAGES) };
 }
 
 /// Returns the pages whose delay has passed to the operating system.
@@ -99,26 +96,18 @@ pub(crate) fn keep_free_pages(keeps: bool) {
         return;
     }
 
+    let delay_ms = if keeps { PURGE_DELAY_MS } else { 0 };
     // SAFETY: A forced collection touches only free memory too. The option is one aligned word that
     // other threads only read, and each of its values is valid at any time.
     unsafe {
         mimalloc::mi_collect(true);
-        mimalloc::mi_option_set(PURGE_DELAY, if keeps { PURGE_DELAY_MS } else { 0 });
+        mimalloc::mi_option_set(mimalloc::mi_option_purge_delay, delay_ms);
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn option_numbers_match_the_defaults_of_the_library() {
-        // The second one is unlimited, and the limit for other threads' pages follows it.
-        let options = [PURGE_DELAY, PAGE_MAX_RECLAIM, PAGE_MAX_RECLAIM + 1];
-        // SAFETY: The numbers are within the table of options.
-        let values = options.map(|option| unsafe { mimalloc::mi_option_get(option) });
-        assert_eq!(values, [PURGE_DELAY_MS, -1, 32]);
-    }
 
     #[test]
     fn blocks_of_every_size_are_aligned() {

@@ -168,7 +168,7 @@ impl<C: Split> ProductBatch<C> {
         let table = &self.tables[side];
         let digits = &self.digits[(2 * window + side) * points..][..points];
 
-        for (at, digits) in digits.chunks_exact(LANES).enumerate() {
+        for (at, digits) in digits.as_chunks::<LANES>().0.iter().enumerate() {
             let multiples = array::from_fn(|lane| {
                 let multiple = usize::from(digits[lane].unsigned_abs());
                 &table[multiple * points + at * LANES + lane]

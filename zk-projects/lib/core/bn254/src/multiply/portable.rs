@@ -34,7 +34,7 @@ pub(super) fn products<C: Split>(pairs: &[&(Factor, Affine<C>)]) -> Vec<Affine<C
     }
     let multiples = Projective::normalize_batch(&multiples);
 
-    let products = pairs.iter().zip(multiples.chunks_exact(MULTIPLES));
+    let products = pairs.iter().zip(multiples.as_chunks::<MULTIPLES>().0);
     let products = products.map(|((factor, _), multiples)| product(factor, multiples));
     Projective::normalize_batch(&products.collect::<Vec<_>>())
 }
@@ -49,8 +49,10 @@ pub(super) fn sums_and_differences<C: Split>(
     };
     let both: Vec<Projective<C>> = pairs.iter().flat_map(both).collect();
     let both = Projective::normalize_batch(&both);
-    both.chunks_exact(2)
-        .map(|both| (both[0], both[1]))
+    let (pairs, _) = both.as_chunks();
+    pairs
+        .iter()
+        .map(|&[sum, difference]| (sum, difference))
         .collect()
 }
 

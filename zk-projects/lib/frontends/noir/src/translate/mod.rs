@@ -268,7 +268,7 @@ impl<'a, 'b> Frame<'a, 'b> {
     fn sum(&mut self, witness: Witness) -> Sum {
         let sum = self.witnesses.entry(witness).or_insert_with(|| {
             let value = self.run.and_then(|run| run.values.get(&witness));
-            let value = value.map(|value| value.into_repr()).unwrap_or_default();
+            let value = value.map_or_default(|value| value.into_repr());
             self.shared.builder.wire(value)
         });
         sum.clone()

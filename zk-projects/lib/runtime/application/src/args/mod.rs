@@ -158,7 +158,7 @@ where
         value: &OsStr,
     ) -> std::result::Result<T, clap::Error> {
         self.0(&value.to_string_lossy()).map_err(|error| {
-            let name = argument.map(ToString::to_string).unwrap_or_default();
+            let name = argument.map_or_default(ToString::to_string);
             let message = format!("invalid value for '{name}': {error}\n");
             clap::Error::raw(ErrorKind::ValueValidation, message).with_cmd(command)
         })

@@ -84,7 +84,7 @@ impl Point {
         // Each digit takes the next five bits, beginning with the highest ones.
         let digits =
             (1..=10_u32).map(|count| DIGITS[(bits >> (2 * STEP_BITS - 5 * count)) as usize % 32]);
-        digits.chain([b'0']).collect()
+        digits.chain(*b"0").collect()
     }
 
     /// Returns the distance in metres, by the haversine formula.

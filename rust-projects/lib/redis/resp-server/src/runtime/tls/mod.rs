@@ -24,6 +24,7 @@ use short_chains::ShortChains;
 pub use short_chains::check_length;
 
 /// Returns the cryptographic algorithms for all connections.
+#[expect(deprecated, reason = "we do without post-quantum key exchange")]
 pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }
