@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT OR Apache-2.0
-pragma solidity 0.8.39;
+pragma solidity 0.8.37;
 
 /// @title Creates all contracts of a deployment in one transaction, with CREATE2
 /// @dev The address of each contract depends on its creation code and arguments. So anyone can check which constructor has run, which a

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT OR Apache-2.0
-pragma solidity 0.8.39;
+pragma solidity 0.8.37;
 
 /// @title A hash chain of a contract's events, which a client follows from the newest to the oldest
 /// @dev A node that lags, or has pruned old logs, omits events without an error, and a provider may allow only ten blocks in a query.

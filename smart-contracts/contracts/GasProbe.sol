@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT OR Apache-2.0
-pragma solidity 0.8.39;
+pragma solidity 0.8.37;
 
 /// @title Work of a known size, whose gas a node can estimate
 /// @dev A call cannot be simulated before its proof exists, and hard forks change the prices of operations. So a client that must name a

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT OR Apache-2.0
-pragma solidity 0.8.39;
+pragma solidity 0.8.37;
 
 import {EventChecksum} from "./EventChecksum.sol";
 import {IVerifier, requireVerifier} from "./IVerifier.sol";

@@ -11,6 +11,10 @@
 //!
 //! `bench` can't compensate for other load on the machine, so compare only ratios within one run.
 
+// Only its effect on features is needed.
+#[cfg(test)]
+use unify_features as _;
+
 mod data;
 mod engine;
 mod error;

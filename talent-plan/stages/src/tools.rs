@@ -48,15 +48,19 @@ pub fn find(program: &str) -> Option<PathBuf> {
         .find(|path| path.is_absolute() && path.is_file())
 }
 
-/// Returns `PATH`, followed by the directory of this tool, where Cargo also puts `zk-prove`.
-pub fn search_path() -> OsString {
+/// Returns the directory of this tool, where Cargo also puts `zk-prove`.
+pub fn own_directory() -> PathBuf {
     let mut directory = env::current_exe().unwrap_or_default().with_file_name("");
-    // Tests lie one level below the programs.
-    if directory.ends_with("deps") {
-        directory.pop();
+    // Tests lie in `build/PACKAGE/HASH/out` below the programs.
+    if directory.ends_with("out") {
+        directory.push("../../../..");
     }
+    directory
+}
 
+/// Returns `PATH`, followed by [`own_directory`].
+pub fn search_path() -> OsString {
     let path = env::var_os("PATH").unwrap_or_default();
-    let directories = env::split_paths(&path).chain(directory.canonicalize());
+    let directories = env::split_paths(&path).chain(own_directory().canonicalize());
     env::join_paths(directories).unwrap_or_else(|_| path.clone())
 }

@@ -8,6 +8,7 @@ import { dirname, join } from "node:path";
 import { after, test } from "node:test";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import * as snarkjs from "snarkjs";
+import "./keep-file-handles.mjs";
 import * as vite from "vite";
 import { findSections, openFile } from "../package/files.js";
 import { installPackage, launch, place, run, serveFiles } from "./support.mjs";
@@ -219,6 +220,7 @@ test("a project with snarkjs creates keys, and the package proves", (context) =>
   ["ptn bn128 6 0.ptau", "ptc 0.ptau 1.ptau", "pt2 1.ptau 2.ptau", "pt2 0.ptau insecure.ptau"].forEach((command) => run(command));
 
   const log = traceCalls(`
+    import "${import.meta.resolve("./keep-file-handles.mjs")}";
     import { curves, groth16, plonk, wtns, zKey } from "keyproof-prover";
     await wtns.calculate(${JSON.stringify(input)}, "${wasm}", "new.wtns");
     await zKey.newZKey("public/circuit.r1cs", "2.ptau", "0.zkey");

@@ -188,13 +188,14 @@ fn idle_server_returns_the_memory_of_a_large_request() {
     let (server, _dir) = without_sync(&[]);
     let before = resident_bytes(&server);
 
+    // The allocator returns blocks of 32 MiB or more by itself.
     let mut raw = server.raw();
-    raw.set_large(100 << 20);
-    assert!(resident_bytes(&server) > before + (50 << 20));
+    raw.set_large(30 << 20);
+    assert!(resident_bytes(&server) > before + (15 << 20));
     raw.ask(b"DEL k\r\n", b":1\r\n");
 
     wait_until("the memory is returned", || {
-        resident_bytes(&server) < before + (50 << 20)
+        resident_bytes(&server) < before + (15 << 20)
     });
 }
 

@@ -363,16 +363,11 @@ struct Prover<'a> {
 
 impl<'a> Prover<'a> {
     fn new(trial: &'a Trial) -> StageResult<Self> {
-        // Cargo puts this program beside zk-prove, and its tests one directory below.
-        let this = std::env::current_exe()?;
-        let beside = this
-            .ancestors()
-            .skip(1)
-            .take(2)
-            .map(|directory| directory.join("zk-prove"));
-        let zk_prove = beside
-            .chain(tools::find("zk-prove"))
-            .find(|path| path.is_file());
+        // Prefer the zk-prove of this build to an installed one.
+        let beside = tools::own_directory().join("zk-prove");
+        let zk_prove = Some(beside)
+            .filter(|path| path.is_file())
+            .or_else(|| tools::find("zk-prove"));
 
         Ok(Self {
             trial,

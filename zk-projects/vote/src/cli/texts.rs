@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use application::{Error, Result};
+use unicode_properties::{GeneralCategoryGroup, UnicodeGeneralCategory};
 
 const MAX_TEXT_BYTES: usize = 500;
 
@@ -36,7 +37,7 @@ pub(super) fn check(question: &str, options: &[String]) -> Result<()> {
 /// Returns whether a reader could overlook this character.
 pub(super) fn is_invisible(character: char) -> bool {
     match character {
-        '"' | '\'' | '\\' => false,
+        ' ' => false,
         // These fillers and selectors count as letters or accents, but show nothing. The last one
         // is an empty Braille cell.
         '\u{34f}'
@@ -48,9 +49,11 @@ pub(super) fn is_invisible(character: char) -> bool {
         | '\u{ffa0}'
         | '\u{e0100}'..='\u{e01ef}'
         | '\u{2800}' => true,
-        // Rust escapes control, format, private and unassigned characters, and all spaces but the
-        // blank. After a letter, it keeps accents.
-        _ => format!("a{character}").escape_debug().count() > 2,
+        // `Other` has the control, format, private and unassigned characters.
+        _ => matches!(
+            character.general_category_group(),
+            GeneralCategoryGroup::Other | GeneralCategoryGroup::Separator
+        ),
     }
 }
 
