@@ -1,6 +1,5 @@
 """Tests a cluster with TiKV's clients for Go and Python: tikv_clients.py juicefs|bank ADDRESSES PID_OF_THE_LEADER [FILES]"""
 
-import asyncio
 import filecmp
 import os
 import random
@@ -44,9 +43,6 @@ def juicefs():
 
 def connect():
     from tikv_client import TransactionClient
-
-    # The client expects an event loop, which Python no longer creates on demand.
-    asyncio.set_event_loop(asyncio.new_event_loop())
     return TransactionClient.connect(ADDRESSES.split(","))
 
 
