@@ -50,12 +50,15 @@ pub fn find(program: &str) -> Option<PathBuf> {
 
 /// Returns the directory of this tool, where Cargo also puts `zk-prove`.
 pub fn own_directory() -> PathBuf {
-    let mut directory = env::current_exe().unwrap_or_default().with_file_name("");
+    let directory = env::current_exe().unwrap_or_default().with_file_name("");
+
     // Tests lie in `build/PACKAGE/HASH/out` below the programs.
-    if directory.ends_with("out") {
-        directory.push("../../../..");
+    match directory.ancestors().nth(3) {
+        Some(build) if directory.ends_with("out") && build.ends_with("build") => {
+            build.with_file_name("")
+        }
+        _ => directory,
     }
-    directory
 }
 
 /// Returns `PATH`, followed by [`own_directory`].
