@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 
 use alloy_primitives::{Address, B256, Bytes};
 use application::{
-    DemoCost, Error, ErrorKind, LoadedProver, Profile, Result, Snapshot, TimedProof, notice,
+    DemoCost, Error, ErrorKind, LoadedProver, Profile, Result, Snapshot, TimedProof,
+    escape_invisible, notice,
 };
 use attestation::{Committee, Hash, Signature, quorum};
 use serde::Serialize;
@@ -324,7 +325,7 @@ impl fmt::Display for Stored {
         let DemoCost { gas, proving_ms } = self.cost;
         writeln!(out, "Proved in {proving_ms} ms that a quorum has signed.")?;
 
-        let key = self.key.escape_debug();
+        let key = escape_invisible(&self.key);
         let index = self.index;
         let fact = match &self.value {
             Some(value) => format!("had the value \"{}\"", value.escape_ascii()),

@@ -7,8 +7,8 @@ use alloy_primitives::{Address, B256, U256};
 use alloy_sol_types::SolValue;
 use application::{
     Application, AttachCommand, Blueprint, DemoReport, DeployArgs, Error, Plan, Profile,
-    ProfileArgs, ProofArgs, Report, Result, TimedProof, abbreviate, ask_secret, json, notice,
-    read_secret, read_secret_text,
+    ProfileArgs, ProofArgs, Report, Result, TimedProof, abbreviate, ask_secret, escape_invisible,
+    json, notice, read_secret, read_secret_text,
 };
 use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
@@ -270,8 +270,9 @@ impl Application for App {
 
                 place.run(|profile| {
                     let (timed, gas) = Service::open(profile)?.login(&credentials, &action)?;
-                    let name = user.name.escape_debug();
-                    let text = format!("{name} is logged in for {action:?} ({gas} gas).");
+                    let name = escape_invisible(&user.name);
+                    let purpose = escape_invisible(&action);
+                    let text = format!("{name} is logged in for \"{purpose}\" ({gas} gas).");
                     let json = json!({ "user": user.name, "action": action, "gas": gas });
                     Ok(Report::proved(&text, json, &timed))
                 })
@@ -443,7 +444,7 @@ impl<'w> Service<'w> {
         } else {
             return Err(Error::new(format_args!(
                 "the user name `{}` is already registered: log in, or choose another name",
-                credentials.user.escape_debug()
+                escape_invisible(credentials.user)
             )));
         };
 
@@ -457,7 +458,7 @@ impl<'w> Service<'w> {
         Ok(Report::from_parts(
             format!(
                 "{} is registered {cost}.\n{advice}",
-                credentials.user.escape_debug()
+                escape_invisible(credentials.user)
             ),
             &json!({ "user": credentials.user, "key_file": credentials.key.is_some(), "gas": gas }),
         ))
@@ -475,7 +476,7 @@ impl<'w> Service<'w> {
             user: B256::from(user_word(SERVICE, credentials.user)),
             commitment: word(credentials.secrets(SERVICE)?.commitment()),
         };
-        let description = format!("the registration of {}", credentials.user.escape_debug());
+        let description = format!("the registration of {}", escape_invisible(credentials.user));
         let receipt = self
             .profile
             .submit(&description, self.address, U256::ZERO, &call)?;
@@ -512,7 +513,7 @@ impl<'w> Service<'w> {
             sent => Some(sent?),
         };
 
-        let name = old.user.escape_debug();
+        let name = escape_invisible(old.user);
         let cost = describe_cost(gas);
         Ok(Report::from_parts(
             format!(
@@ -536,7 +537,7 @@ impl<'w> Service<'w> {
         // With the nonce, a later change to the same password does not count as a repetition.
         let description = format!(
             "the password change of {}\n{} {commitment}",
-            old.user.escape_debug(),
+            escape_invisible(old.user),
             challenge.nonce
         );
         let receipt = self
@@ -594,7 +595,7 @@ impl<'w> Service<'w> {
         };
         let description = format!(
             "the login of {} for {action:?}",
-            credentials.user.escape_debug()
+            escape_invisible(credentials.user)
         );
         let receipt = self
             .profile

@@ -3,8 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use application::{Error, Result};
-use unicode_properties::{GeneralCategoryGroup, UnicodeGeneralCategory};
+use application::{Error, Result, is_invisible};
 
 const MAX_TEXT_BYTES: usize = 500;
 
@@ -31,29 +30,6 @@ pub(super) fn check(question: &str, options: &[String]) -> Result<()> {
         Ok(())
     } else {
         Err(Error::new("two options have the same name"))
-    }
-}
-
-/// Returns whether a reader could overlook this character.
-pub(super) fn is_invisible(character: char) -> bool {
-    match character {
-        ' ' => false,
-        // These fillers and selectors count as letters or accents, but show nothing. The last one
-        // is an empty Braille cell.
-        '\u{34f}'
-        | '\u{115f}'..='\u{1160}'
-        | '\u{17b4}'..='\u{17b5}'
-        | '\u{180b}'..='\u{180f}'
-        | '\u{3164}'
-        | '\u{fe00}'..='\u{fe0f}'
-        | '\u{ffa0}'
-        | '\u{e0100}'..='\u{e01ef}'
-        | '\u{2800}' => true,
-        // `Other` has the control, format, private and unassigned characters.
-        _ => matches!(
-            character.general_category_group(),
-            GeneralCategoryGroup::Other | GeneralCategoryGroup::Separator
-        ),
     }
 }
 

@@ -178,6 +178,26 @@ fn command_waits_while_another_uses_its_directory() {
 }
 
 #[test]
+fn user_name_is_printed_with_its_marks_but_without_control_characters() {
+    let place = TempDir::new().unwrap();
+    let at = place.path();
+    write_private(&at.join("password"), "correct horse\n");
+
+    for (name, printed) in [
+        ("लक्ष्मी", "लक्ष्मी"),
+        ("O'Neil", "O'Neil"),
+        ("a\u{1b}[2J\u{202e}\\", r"a\u{1b}[2J\u{202e}\\"),
+    ] {
+        let options = format!("--no-key --user {name} --user-password-file password");
+        let output = done(at, &format!("password register {options}"));
+        assert!(
+            output.starts_with(&format!("{printed} is registered")),
+            "{output}"
+        );
+    }
+}
+
+#[test]
 #[ignore = "slow"]
 fn only_the_completed_registration_can_log_in() {
     let place = TempDir::new().unwrap();

@@ -49,6 +49,7 @@ mod reader;
 mod sending;
 mod standalone;
 mod stores;
+mod text;
 
 pub use amount::Amount;
 pub use application::{Application, Report};
@@ -76,4 +77,5 @@ pub use sending::Sender;
 pub use serde_json::json;
 pub use standalone::{ProofArgs, WrittenProof};
 pub use stores::StoreHandle;
+pub use text::{escape_invisible, is_invisible};
 pub use zk_program::{CheckedKeyCache, Circuit};

@@ -3,7 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
-use application::{Error, Result, notice};
+use application::{Error, Result, is_invisible, notice};
 use ark_bn254::Fr;
 use ark_ff::AdditiveGroup;
 use serde::{Deserialize, Serialize};
@@ -11,7 +11,6 @@ use serde::{Deserialize, Serialize};
 use super::invitation::Invitation;
 use crate::cli::deploy::name_is_taken;
 use crate::cli::parameters::Terms;
-use crate::cli::texts::is_invisible;
 
 /// Each open page downloads the whole list every few seconds.
 pub(super) const MAX_VOTERS: u16 = 500;
