@@ -1,4 +1,4 @@
-// Runs the witness generators of circom 2.0.0 to 2.2.3. The crate `circom` describes their calling convention.
+// Runs the witness generators of circom 2.0.0 to 2.3.0. The crate `circom` describes their calling convention.
 import { PRIME, SCALAR_BYTES, concat, toBigInt, unusable } from "./files.js";
 
 /** Number of 32-bit words of a field element. */
@@ -43,7 +43,7 @@ async function start(wasm, log) {
 
   circuit.getRawPrime();
   if (circuit.getFieldNumLen32() !== WORDS || toBigInt(sharedBytes(circuit)) !== PRIME) {
-    throw unusable("wasm", "the circuit was compiled for another curve than BN254");
+    throw unusable("wasm", "the circuit was compiled for another curve than BN254: pass `--prime bn128` to circom");
   }
   return circuit;
 }

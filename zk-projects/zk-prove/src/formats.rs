@@ -30,7 +30,7 @@ const DETECTION_BYTES: usize = 4096;
 /// Number of hexadecimal digits of the digest in the name of a backup.
 const BACKUP_DIGITS: usize = 16;
 
-const SLOW_GENERATOR: &str = "this witness generator runs many times slower than usual, because its field library was not recognised. Use the file as circom 2.0.0 to 2.2.3 writes it, without wasm-opt or wasm-strip";
+const SLOW_GENERATOR: &str = "this witness generator runs many times slower than usual, because its field library was not recognised. Use the file as circom 2.0.0 to 2.3.0 writes it, without wasm-opt or wasm-strip";
 
 /// The kinds of files that users can confuse.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -99,7 +99,9 @@ impl Kind {
     fn advice(self, expected: Self, path: &Path) -> String {
         let path = path.display();
         match (self, expected) {
-            (Self::Source, _) => format!("compile it with `circom {path} --r1cs --wasm`"),
+            (Self::Source, _) => {
+                format!("compile it with `circom {path} --prime bn128 --r1cs --wasm`")
+            }
             (Self::Proof, Self::Public) | (Self::Public, Self::Proof) => {
                 "are the proof and the public inputs swapped?".to_owned()
             }

@@ -210,7 +210,9 @@ fn require_circom() -> Result<()> {
 /// Returns the command that compiles a circuit's constraints into the current directory.
 fn circom(source: &Path) -> Command {
     let mut command = Command::new("circom");
-    command.arg(source).args(["--O2", "--r1cs"]);
+    command
+        .arg(source)
+        .args(["--prime", "bn128", "--O2", "--r1cs"]);
     for library in LIBRARIES {
         command.arg("-l").arg(root().join(CIRCUITS).join(library));
     }

@@ -119,7 +119,12 @@ struct Header {
 }
 
 fn read_header(mut header: Cursor<'_>) -> Result<Header, FormatError> {
-    read_modulus::<Fr>(&mut header)?;
+    // Since version 2.3, circom's default is BLS12-381.
+    read_modulus::<Fr>(&mut header).map_err(|error| FormatError {
+        problem: format!("{}. Pass `--prime bn128` to circom", error.problem),
+        ..error
+    })?;
+
     let at = header.offset();
     let r1cs = R1cs {
         wires: header.u32()?,

@@ -53,10 +53,14 @@ fn files_for_another_curve_are_refused() {
     let modulus = num_bigint::BigUint::parse_bytes(bls12_381.as_bytes(), 16)
         .unwrap()
         .to_bytes_le();
-    for (file, number, skipped) in [(R1CS, 1, 4), (WTNS, 1, 4), (ZKEY, 2, 4 + 32 + 4)] {
+    for (file, number, skipped, problem) in [
+        (R1CS, 1, 4, "another curve. Pass `--prime bn128`"),
+        (WTNS, 1, 4, "another curve"),
+        (ZKEY, 2, 4 + 32 + 4, "another curve"),
+    ] {
         let bytes = golden("multiplier", file);
         let at = section_offset(&bytes, number) + skipped;
-        assert_refused(&patched(&bytes, at, &modulus), at, "another curve");
+        assert_refused(&patched(&bytes, at, &modulus), at, problem);
     }
 }
 

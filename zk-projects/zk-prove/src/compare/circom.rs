@@ -59,6 +59,7 @@ fn compile(compiler: &Path) -> Result<Files, CliError> {
 
     let output = Command::new(compiler)
         .args(["membership.circom", "--r1cs", "--wasm", "--O2"])
+        .args(["--prime", "bn128"])
         .current_dir(&directory)
         .output()
         .map_err(CliError::io("run", compiler))?;

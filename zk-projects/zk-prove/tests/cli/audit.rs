@@ -53,10 +53,15 @@ fn write_main(at: &Path, body: &str) {
     fs::write(at.join("my.circom"), source).unwrap();
 }
 
+/// Returns a PATH that has `circom2`.
+fn path_with_compiler() -> String {
+    let path = std::env::var("PATH").unwrap();
+    format!("{}:{path}", npm_programs().display())
+}
+
 /// Runs a command with the compiler in the PATH. Checks its exit code, and returns all its output.
 fn ends_with(code: i32, directory: &Path, command: &str) -> String {
-    let path = std::env::var("PATH").unwrap();
-    let path = format!("{}:{path}", npm_programs().display());
+    let path = path_with_compiler();
     exits_with(code, command_in(directory, command).env("PATH", path))
 }
 
@@ -171,6 +176,25 @@ fn audit_runs_no_program_of_the_project_and_replaces_only_its_own_report() {
         );
     }
     assert!(ends_with(2, at, "audit link.circom --sarif my.circom").contains("exists"));
+}
+
+#[test]
+#[ignore = "needs circom"]
+fn audit_works_with_a_compiler_whose_default_is_another_curve() {
+    let place = project("y <== x[0] * x[1];");
+    let at = place.path();
+
+    // This script has the default of circom 2.3, which npm does not offer.
+    let programs = TempDir::new().unwrap();
+    let compiler = programs.path().join("circom");
+    let script = r#"#!/bin/sh
+        case "$*" in *--prime*) ;; *) set -- "$@" --prime bls12381 ;; esac
+        exec circom2 "$@""#;
+    fs::write(&compiler, script).unwrap();
+    fs::set_permissions(compiler, fs::Permissions::from_mode(0o755)).unwrap();
+
+    let path = format!("{}:{}", programs.path().display(), path_with_compiler());
+    exits_with(0, command_in(at, "audit my.circom").env("PATH", path));
 }
 
 #[test]

@@ -130,7 +130,10 @@ fn generator_on_the_slow_path_gets_a_notice() {
 fn file_of_the_wrong_kind_is_named_with_a_remedy() {
     let place = circuit_files();
     for (command, remedy) in [
-        ("setup circuit.circom", "circom circuit.circom --r1cs"),
+        (
+            "setup circuit.circom",
+            "circom circuit.circom --prime bn128",
+        ),
         (
             "groth16 verify final.zkey proof.json public.json",
             "swapped",

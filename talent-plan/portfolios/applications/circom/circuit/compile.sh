@@ -19,4 +19,4 @@ mkdir -p target
 cd ..
 
 # With --O0, the compiler keeps all signals, so that the audit can examine them.
-$circom "$project/circuit.circom" --r1cs --wasm --sym --O0 -o "$project/target" >"$project/target/circom.log"
+$circom "$project/circuit.circom" --prime bn128 --r1cs --wasm --sym --O0 -o "$project/target" >"$project/target/circom.log"

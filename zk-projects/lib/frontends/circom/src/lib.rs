@@ -12,7 +12,7 @@
 //! afterwards.
 //!
 //! The crate does not check that the witness satisfies the constraints: the prover does that by
-//! verifying its own proof. It accepts generators from circom 2.0.0 to 2.2.3, and rejects those of
+//! verifying its own proof. It accepts generators from circom 2.0.0 to 2.3.0, and rejects those of
 //! circom 1.
 //!
 //! The calls for an input `{"a": "3"}`:
@@ -97,7 +97,9 @@ pub enum CircomError {
     #[error("the witness generator was compiled with circom {0}, but only version 2 is supported")]
     Version(i32),
     /// The circuit was compiled for another field than the scalar field of BN254.
-    #[error("the circuit was compiled for another curve than BN254")]
+    #[error(
+        "the circuit was compiled for another curve than BN254: pass `--prime bn128` to circom"
+    )]
     Field,
     /// The circuit has no input signal of this name.
     #[error("{signal}: the circuit has no input signal of this name")]

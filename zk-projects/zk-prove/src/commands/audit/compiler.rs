@@ -92,6 +92,8 @@ fn run_compiler(
     let mut command = Command::new(&compiler);
     // circom2 does not find all included files if their paths begin with `..`.
     command.current_dir("/").arg(main);
+    // Since version 2.3, circom's default is BLS12-381.
+    command.args(["--prime", "bn128"]);
     // With --O0, the compiler keeps all signals, also the inputs that no constraint uses.
     command.args(["--r1cs", "--wasm", "--sym", "--O0"]);
     command.arg("-o").arg(directory);

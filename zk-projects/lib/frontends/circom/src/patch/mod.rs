@@ -29,7 +29,7 @@ use super::native::{INITIALIZE, Initializer, MODULE, NATIVE, Native};
 /// The first and the last function of the library.
 const LIBRARY_FIRST: &str = "Fr_int_copy";
 const LIBRARY_LAST: &str = "Fr_lnot";
-/// The result of [`fingerprint`] for the library of circom 2.0.0 to 2.2.3, for BN254.
+/// The result of [`fingerprint`] for the library of circom 2.0.0 to 2.3.0, for BN254.
 const FINGERPRINT: &str = "3771895c8e2d2d9f8fb881ee393444ce6e74e74a85152a0a0f4f9467d684058b";
 
 /// The function that copies a field element. It takes the addresses of the target and the source.

@@ -14,6 +14,7 @@ use crate::tests::{CIRCOM_2_0_3, CIRCOM_2_0_8};
 use crate::{Calculator, Limits};
 
 const LANGUAGE: &[u8] = include_bytes!("../../golden/language-2.2.3.wasm");
+const LANGUAGE_2_3_0: &[u8] = include_bytes!("../../golden/language-2.3.0.wasm");
 const OVERLAP: &[u8] = include_bytes!("../../golden/overlap-2.1.9.wasm");
 
 /// Addresses in the unused part of the generator's stack.
@@ -181,8 +182,14 @@ fn each_replaced_function_agrees_with_circom() {
 
 #[test]
 fn patched_generator_computes_the_witness_of_circom() {
-    let ours = patched(LANGUAGE);
-    let circom = unpatched(LANGUAGE);
+    assert_patch_keeps_witnesses(LANGUAGE);
+    assert_patch_keeps_witnesses(LANGUAGE_2_3_0);
+}
+
+/// Compares the witnesses of a generator for `language.circom` with and without the patch.
+fn assert_patch_keeps_witnesses(wasm: &[u8]) {
+    let ours = patched(wasm);
+    let circom = unpatched(wasm);
 
     let values = boundaries();
     let pairs = values
