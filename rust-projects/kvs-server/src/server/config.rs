@@ -1,7 +1,7 @@
 //! The command line of `kvs-server`, and the validated configuration made from it.
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
 
@@ -51,6 +51,11 @@ pub struct Args {
     /// Data directory, created if missing [default: kvs-data]
     #[arg(long, alias = "dir", value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
+
+    /// Name of the RDB file that SAVE and BGSAVE write; a file name, not a path
+    #[arg(long, value_name = "NAME", default_value = "dump.rdb", value_parser = file_name)]
+    #[arg(help_heading = "Storage")]
+    pub dbfilename: PathBuf,
 
     /// Experimental: keep the data in a cluster that several servers can share. Needs the
     /// build of `cargo xtask install`
@@ -134,6 +139,13 @@ fn without_default(addr: clap::Arg) -> clap::Arg {
         .help(format!("{help} [default: {default}]"))
 }
 
+fn file_name(name: &str) -> Result<PathBuf, &'static str> {
+    let is_name = Path::new(name).file_name().is_some_and(|last| last == name);
+    is_name
+        .then(|| name.into())
+        .ok_or("expected a file name, not a path; --data-dir sets the directory")
+}
+
 fn engine_parser() -> impl TypedValueParser<Value = EngineKind> {
     let engines = EngineKind::ALL.map(|engine| PossibleValue::new(engine.name()));
     // Release 0.4 had this engine, so its users get advice instead of the list.
@@ -164,6 +176,8 @@ pub struct Config {
     pub data_dir: PathBuf,
     /// The directory in which Redis, given the same options, would look for its data.
     pub redis_dir: PathBuf,
+    /// The name of the RDB file in `redis_dir`.
+    pub rdb_name: PathBuf,
     /// When writes are synced to the disk.
     pub sync: SyncPolicy,
     /// Size of the engine's cache in MiB; `None` for its share of the memory budget.
@@ -220,6 +234,7 @@ impl Config {
             store_test: None,
             data_dir: args.data_dir.clone().unwrap_or_else(|| "kvs-data".into()),
             redis_dir: args.data_dir.clone().unwrap_or_else(|| ".".into()),
+            rdb_name: args.dbfilename.clone(),
             sync: match args.sync {
                 Sync::Always => SyncPolicy::Always,
                 Sync::Interval => {
@@ -285,6 +300,18 @@ mod tests {
         let error = config(&["--metrics-addr=0.0.0.0:0"]).unwrap_err();
         assert!(error.to_string().contains("--metrics-public"), "{error}");
         config(&["--metrics-addr=0.0.0.0:0", "--metrics-public"]).unwrap();
+    }
+
+    #[test]
+    fn dbfilename_is_a_file_name_and_not_a_path() {
+        assert_eq!(config(&[]).unwrap().rdb_name, Path::new("dump.rdb"));
+        assert_eq!(
+            config(&["--dbfilename=a.rdb"]).unwrap().rdb_name,
+            Path::new("a.rdb")
+        );
+        for path in ["", ".", "..", "a/", "/a", "a/b", "./a"] {
+            assert!(file_name(path).is_err(), "{path}");
+        }
     }
 
     #[test]

@@ -110,7 +110,7 @@ pub(super) const TABLE: &[(&str, Treatment)] = &[
     ),
     ("rdma-port", Only(&["0"], "use TCP")),
     (
-        "save appendonly appendfilename appenddirname dbfilename rdb* aof* auto-aof-* \
+        "save appendonly appendfilename appenddirname rdb* aof* auto-aof-* \
          no-appendfsync-on-rewrite stop-writes-on-bgsave-error bgsave*",
         Needless("every write goes to the data directory, which compacts itself"),
     ),
