@@ -35,6 +35,11 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The data of {{ $labels.instance }} approaches its size limit. Drain the queues, delete keys, or raise --max-data-size."
+      - alert: KeyproofEvictionBegan
+        expr: increase(kvs_evicted_keys_total[15m]) > 0 unless increase(kvs_evicted_keys_total[1d] offset 15m) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has begun to evict keys. If it is not only a cache, raise the limit that its log names."
       - alert: KeyproofResidentMemoryHigh
         expr: kvs_resident_memory_bytes > 0.95 * kvs_memory_limit_bytes
         for: 1m

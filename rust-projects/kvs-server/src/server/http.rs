@@ -57,6 +57,7 @@ fn metrics(host: &ServerHost) -> String {
         memory_limit,
         records: memory_limit
             .and_then(|_| keyspace::Footprint::of_engine(host.engine.latest()).ok()),
+        evicted_keys: host.evicted_keys.get(),
         memory: Some(std::sync::Arc::clone(host.clients.settings().memory())),
         disk: disk(host),
         engine: (host.engine_stats)(),

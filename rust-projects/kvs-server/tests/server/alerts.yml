@@ -43,6 +43,15 @@ tests:
     promql_expr_test:
       - { eval_time: 10m, expr: *firing }
 
+  - name: A cache warns when it begins to evict, after 30 minutes, but not for ever
+    interval: 1m
+    input_series:
+      - { series: kvs_evicted_keys_total, values: 0+0x30 10+10x60 }
+    promql_expr_test:
+      - { eval_time: 29m, expr: *firing }
+      - { eval_time: 33m, expr: *firing, exp_samples: [{ labels: '{alertname="KeyproofEvictionBegan"}', value: 1 }] }
+      - { eval_time: 60m, expr: *firing }
+
   - name: Two nodes report the same untrusted peer, until it is removed after 5 minutes
     interval: 1m
     input_series:

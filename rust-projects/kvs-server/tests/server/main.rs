@@ -10,6 +10,7 @@ mod command_line;
 mod data_set;
 mod differential;
 mod durability;
+mod eviction;
 mod harness;
 mod memory;
 mod monitoring;

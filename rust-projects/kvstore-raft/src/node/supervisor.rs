@@ -126,6 +126,7 @@ impl Supervisor {
 
         if let Some(clients) = self.inbox.redis_clients().get() {
             let reader = replica.machine().engine().latest();
+            clients.settings().suspend_exceeded_limit(reader);
             clients.settings().log_limits(reader);
         }
 

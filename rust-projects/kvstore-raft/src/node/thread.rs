@@ -269,7 +269,8 @@ impl Node {
         }
         self.step(Event::Space(space))?;
         if let Some(clients) = self.inbox.redis_clients().get() {
-            clients.settings().follow_disk(|| self.states.stats());
+            let reader = self.replica.machine().engine().latest();
+            clients.settings().resume_implied_limit(reader);
         }
 
         let headroom = self.replica.headroom();
@@ -502,6 +503,10 @@ impl Node {
         {
             self.observer.installed(snapshot);
             self.report_skipped_entries();
+            if let Some(clients) = self.inbox.redis_clients().get() {
+                let reader = self.replica.machine().engine().latest();
+                clients.settings().suspend_exceeded_limit(reader);
+            }
         }
 
         self.stop = self.stop.or(actions.stop);
@@ -777,6 +782,7 @@ impl Node {
                     self.replica.machine().engine().latest(),
                 )
                 .ok(),
+                evicted_keys: self.replica.removed().evicted,
                 memory: Some(Arc::clone(self.states.memory())),
                 disk: self.states.disk(),
                 engine: self.states.stats(),

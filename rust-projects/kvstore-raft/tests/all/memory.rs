@@ -1,8 +1,10 @@
 //! The memory budget of real nodes, at its limit.
 
+use std::ops::Range;
+
 use resp::Reply;
 use test_support::memory_budget::{self, OPTION};
-use test_support::{call, connect, info_number, memory_bytes, wait_until};
+use test_support::{Cluster, call, connect, info_number, memory_bytes, wait_until};
 
 use crate::support::start_cluster;
 
@@ -33,6 +35,32 @@ fn start_with_too_many_keys_logs_a_warning() {
     cluster.stop(1);
     cluster.restart(1);
     cluster.wait_for_log(1, "raise --max-memory or delete keys");
+}
+
+#[test]
+fn node_suspends_an_implied_limit_that_its_data_exceeds() {
+    let mut cluster = start_cluster(1, "");
+    let value = "x".repeat(100_000);
+    let write = |cluster: &Cluster, keys: Range<u32>| {
+        for key in keys {
+            cluster.ask(1, &["SET", &key.to_string(), &value]);
+        }
+    };
+    write(&cluster, 0..30);
+    cluster.stop(1);
+
+    cluster.start(1, "--max-memory=1mb --max-memory-policy=allkeys-lru");
+    write(&cluster, 30..40);
+    assert_eq!(cluster.ask(1, &["DBSIZE"]), Reply::Integer(40));
+    cluster.wait_for_log(1, "pass a larger --max-data-size");
+
+    cluster.ask(1, &["FLUSHALL"]);
+    cluster.wait_for_log(1, "no longer suspended");
+    write(&cluster, 0..30);
+    cluster.wait_for_log(1, "evicting keys");
+    wait_until("the metric counts the evicted keys", || {
+        cluster.metrics(1).get("kvs_evicted_keys_total") == 20.0
+    });
 }
 
 #[test]

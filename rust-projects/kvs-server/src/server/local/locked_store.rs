@@ -118,18 +118,7 @@ impl<'a> LockedStore<'a> {
         }
 
         // Expire and evict first, so that the request finds free memory.
-        while let Some(step) = self.state.executor.next_maintenance() {
-            // Eviction cannot be left to the background task, because writes would get OOM.
-            let step_reads = if self.store.local.needs_eviction() {
-                Reads::MayWait
-            } else {
-                Reads::CachedOnly
-            };
-            let result = self.maintain(&step, step_reads);
-            if result.is_err() || self.has_failed {
-                break;
-            }
-        }
+        self.remove_due_keys();
 
         match self.run(request, reads) {
             Ok(reply) => {
@@ -152,6 +141,23 @@ impl<'a> LockedStore<'a> {
         None
     }
 
+    /// Executes the steps of expiry and eviction that earlier writes have made necessary.
+    #[inline(always)]
+    fn remove_due_keys(&mut self) {
+        while let Some(step) = self.state.executor.next_maintenance() {
+            // Eviction cannot be left to the background task, because writes would get OOM.
+            let step_reads = if self.store.local.needs_eviction() {
+                Reads::MayWait
+            } else {
+                Reads::CachedOnly
+            };
+            let result = self.maintain(&step, step_reads);
+            if result.is_err() || self.has_failed {
+                break;
+            }
+        }
+    }
+
     /// Submits the pending changes, and replaces the replies to those that the engine has refused.
     /// Returns the position that must be durable before the replies are sent.
     pub(super) fn finish(mut self, replies: &mut [Reply]) -> Seq {
@@ -171,6 +177,8 @@ impl<'a> LockedStore<'a> {
         };
 
         if !has_more {
+            // The last write may have left an idle cache too far above its limit to restart.
+            self.remove_due_keys();
             self.state.time.follow_wall_clock();
         }
         self.state.time.save();

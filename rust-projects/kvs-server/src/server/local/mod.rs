@@ -149,8 +149,8 @@ impl Store {
             clients.settings().forbid_memory_limit();
         }
 
+        clients.settings().check_implied_limit(engine.latest())?;
         clients.settings().log_limits(engine.latest());
-        clients.settings().follow_disk(&opened.stats);
 
         let time = ClockUpdater::resume(Arc::clone(&engine))?;
         let local =
@@ -205,8 +205,8 @@ impl Store {
         guard
     }
 
-    /// Commits writes, removes expired keys, and follows the wall clock and the disk space. This
-    /// task must run as long as clients are served.
+    /// Commits writes, removes expired and evicted keys, and follows the wall clock. This task must
+    /// run as long as clients are served.
     pub(super) async fn maintain(self: Arc<Self>) {
         tokio::spawn(Arc::clone(&self.host.committer).relay());
 
@@ -214,8 +214,6 @@ impl Store {
         ticks.set_missed_tick_behavior(time::MissedTickBehavior::Delay);
         loop {
             let mut turn_ends = ticks.tick().await;
-            let settings = self.host.clients.settings();
-            settings.follow_disk(&self.host.engine_stats);
 
             // On a busy server, take twice as much time as the other tasks.
             while self.expire_some().await {

@@ -4,6 +4,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use commands::clock::StoreTime;
+use commands::eviction::LimitKind;
 use commands::eviction::Reserve;
 use commands::keyspace::{self, EXPIRY_STEP_BYTES, Swept};
 use commands::messages::Message;
@@ -87,6 +88,8 @@ pub struct Effects {
     pub expired_keys: u64,
     /// Number of keys that eviction has removed.
     pub evicted_keys: u64,
+    /// The limit that has caused the last step of eviction.
+    pub eviction_cause: LimitKind,
     /// True if the last step of expiry or eviction has left work for another one.
     pub has_more: bool,
 }
@@ -103,6 +106,7 @@ impl Effects {
             expired_from_ms,
             expired_keys,
             evicted_keys,
+            eviction_cause: _,
             has_more,
             messages,
         } = self;
@@ -368,6 +372,7 @@ fn run(
         Body::Evict => {
             let eviction = context.local.plan_eviction(reader, now)?;
             effects.evicted_keys += eviction.apply(reader, batch)?;
+            effects.eviction_cause = eviction.cause;
             context.notify_evicted(batch, start);
             effects.has_more = eviction.is_full && !eviction.victims.is_empty();
             Ok(Reply::OK)

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use commands::clock::StoreTime;
+use commands::eviction::LimitKind;
 use commands::keyspace::ExpiryList;
 use commands::{Database, LocalState, Result};
 use resp::Reply;
@@ -23,6 +24,8 @@ pub const EXPIRY_INTERVAL: Duration = Duration::from_millis(100);
 /// Number of evicted keys after which a client's request gets its turn. Commands cannot add data
 /// until the eviction has caught up.
 const MAX_EVICTED_AT_ONCE: u64 = 100_000;
+/// Time without an eviction after which the next one is logged again, in milliseconds.
+const EVICTION_QUIET_MS: u64 = 10 * 60 * 1000;
 
 /// Number of expired keys to look for, for each key that gets a TTL.
 const EXPIRY_DEBT_PER_TTL: usize = 2;
@@ -37,6 +40,8 @@ pub struct Executor {
     expiry_debt: usize,
     /// Number of keys that may still be evicted before the next request of a client.
     eviction_allowance: u64,
+    /// The steady time of the last eviction, in milliseconds.
+    last_eviction_ms: Option<u64>,
 }
 
 impl Executor {
@@ -51,6 +56,7 @@ impl Executor {
             watches: RefCell::new(WatchTable::new(epoch)),
             expiry_debt: 0,
             eviction_allowance: MAX_EVICTED_AT_ONCE,
+            last_eviction_ms: None,
         }
     }
 
@@ -102,12 +108,15 @@ impl Executor {
 
         let has_more = result.is_ok() && effects.has_more;
         match &request.body {
-            Body::Evict if has_more => {
+            Body::Evict => {
+                let evicted = effects.evicted_keys - evicted_before;
+                if evicted > 0 {
+                    self.log_eviction(effects.eviction_cause, now);
+                }
                 // A step that removed no key counts too, so that the allowance always runs out.
-                let evicted = (effects.evicted_keys - evicted_before).max(1);
-                self.eviction_allowance = self.eviction_allowance.saturating_sub(evicted);
+                let rest = self.eviction_allowance.saturating_sub(evicted.max(1));
+                self.eviction_allowance = if has_more { rest } else { 0 };
             }
-            Body::Evict => self.eviction_allowance = 0,
             Body::Expire if has_more => {
                 self.expiry_debt = self.expiry_debt.saturating_sub(EXPIRY_STEP_KEYS);
             }
@@ -131,6 +140,25 @@ impl Executor {
     /// Frees the memory for `watches`. A transaction does this for its own watches.
     pub fn unwatch(&mut self, watches: &[Watch]) {
         self.watches.get_mut().unwatch(watches);
+    }
+
+    /// Logs the first eviction of a series.
+    #[cold]
+    fn log_eviction(&mut self, cause: LimitKind, now: StoreTime) {
+        let previous_ms = self.last_eviction_ms.replace(now.steady_ms);
+        if previous_ms.is_some_and(|ms| now.steady_ms < ms + EVICTION_QUIET_MS) {
+            return;
+        }
+
+        let reason = match cause {
+            LimitKind::Memory => {
+                "the keys have filled the memory budget: to keep them, raise --max-memory, or the memory limit of the container"
+            }
+            LimitKind::Data => {
+                "the data has reached its size limit: to keep it, raise --max-data-size, which defaults to --max-memory"
+            }
+        };
+        tracing::warn!("evicting keys, because {reason}");
     }
 
     #[inline]

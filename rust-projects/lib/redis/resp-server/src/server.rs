@@ -33,7 +33,7 @@ const ROOM_CHECK: Duration = Duration::from_millis(5);
 /// Time for which the first clients wait, so that a fast start answers no request with `LOADING`.
 const FAST_START: Duration = Duration::from_millis(250);
 
-/// Reasons why a server cannot listen. Each message says what to change.
+/// Reasons why a server cannot start. Each message says what to change.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// Other machines can reach the address, and clients need no credentials.
@@ -50,12 +50,25 @@ pub enum StartError {
     /// The operating system refuses the address.
     #[error("cannot listen on {0}: {1}; choose another address with --addr")]
     Listen(Address, #[source] io::Error),
+    /// The data is far above the limit that `maxmemory` implies for a cache.
+    #[error(
+        "the data has {data_bytes} bytes, but with an eviction policy, --max-memory limits it to {limit_bytes} bytes: to keep all keys, pass a larger --max-data-size, or 0 for no limit; to evict the excess, pass --max-data-size {limit_bytes}"
+    )]
+    TooMuchData {
+        /// The size of the data, as `max-data-size` counts it.
+        data_bytes: u64,
+        /// The value of `maxmemory`.
+        limit_bytes: u64,
+    },
 }
 
 impl StartError {
     /// Returns true if the options are wrong, so that a second try cannot succeed.
     pub fn is_misuse(&self) -> bool {
-        matches!(self, Self::Unprotected(_) | Self::Credentials(_))
+        matches!(
+            self,
+            Self::Unprotected(_) | Self::Credentials(_) | Self::TooMuchData { .. }
+        )
     }
 }
 

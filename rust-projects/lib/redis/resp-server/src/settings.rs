@@ -1,9 +1,11 @@
 //! The settings that CONFIG SET can change, under the names that Redis uses.
 
+mod implied_limit;
+
 use std::hash::{BuildHasher, RandomState};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,8 +13,8 @@ use commands::eviction::{MemoryLimit, Policy, Size};
 use commands::{KeyspaceEvents, ScriptLimits};
 use executor::DataSettings;
 use resp::Reply;
+use storage::Reader;
 use storage::pool::MemoryPool;
-use storage::{Reader, kvs};
 
 use crate::config::{DataSize, parse_size};
 use crate::{ClientOptions, Deployment, MemoryBudget, OpenFileLimitError, raise_open_file_limit};
@@ -21,9 +23,6 @@ use crate::{ClientOptions, Deployment, MemoryBudget, OpenFileLimitError, raise_o
 const DEFAULT_LIST_NODE_SIZE: i64 = -2;
 /// The number that stands for [`DataSize::Auto`].
 const AUTO_DATA_SIZE: i64 = -1;
-/// The part of its disk that the data of a cache may take, in percent. The rest is for garbage and
-/// for compaction.
-const DISK_SHARE_PERCENT: u64 = 66;
 /// Length to which the name of a setting is cut, because an error reply quotes it.
 const MAX_NAME_BYTES: usize = 64;
 
@@ -159,8 +158,8 @@ pub struct Settings {
     can_evict: AtomicBool,
     is_replicated: AtomicBool,
     memory: Arc<MemoryPool>,
-    /// See [`MemoryLimit::disk_share_bytes`].
-    disk_share_bytes: AtomicU64,
+    /// True while `maxmemory` does not limit the data of a cache; see [`implied_limit`].
+    is_implied_limit_suspended: AtomicBool,
     /// See [`MemoryLimit::seed`].
     lru_seed: u64,
 }
@@ -177,7 +176,7 @@ impl Settings {
             can_evict: true.into(),
             is_replicated: false.into(),
             memory: MemoryPool::new(options.memory_budget().ceilings(Deployment::Standalone)),
-            disk_share_bytes: u64::MAX.into(),
+            is_implied_limit_suspended: false.into(),
             lru_seed: RandomState::new().hash_one(()),
         }
     }
@@ -250,15 +249,12 @@ impl Settings {
         let memory_limit = MemoryLimit {
             max: Size {
                 memory: budget.key_bytes(self.deployment()),
-                data: match data_limit_bytes(&value) {
+                data: match self.data_limit_with(&value) {
                     0 => u64::MAX,
                     bytes => bytes,
                 },
             },
-            disk_share_bytes: match policy {
-                Policy::NoEviction => u64::MAX,
-                _ => self.disk_share_bytes.load(Relaxed),
-            },
+            is_budget_chosen: budget.is_chosen,
             budget_bytes: budget.bytes,
             policy,
             seed: self.lru_seed,
@@ -290,22 +286,15 @@ impl Settings {
 
     /// Returns the current limit on the size of the data, in bytes; 0 for none.
     pub(crate) fn data_limit_bytes(&self) -> u64 {
-        data_limit_bytes(|setting| self.get(setting))
+        self.data_limit_with(|setting| self.get(setting))
     }
 
-    /// Lets a cache evict before its disk is full. Call it regularly. It calls `stats` for the
-    /// statistics of the engine only if there is an eviction policy.
-    pub fn follow_disk(&self, stats: impl FnOnce() -> Option<kvs::Stats>) {
-        let is_cache = self.get(Setting::MaxMemoryPolicy) != Policy::NoEviction as i64;
-        let Some(stats) = is_cache.then(stats).flatten() else {
-            return;
-        };
-
-        let capacity = stats.disk_bytes.saturating_add(stats.available_bytes);
-        let share = capacity / 100 * DISK_SHARE_PERCENT;
-        // Each change makes the server measure its data again, so ignore small ones.
-        if share.abs_diff(self.disk_share_bytes.load(Relaxed)) > share / 64 {
-            self.disk_share_bytes.store(share, Relaxed);
+    #[inline]
+    fn data_limit_with(&self, value: impl Fn(Setting) -> i64) -> u64 {
+        match u64::try_from(value(Setting::MaxDataSize)) {
+            Ok(bytes) => bytes,
+            Err(_) if self.is_implied_limit_suspended.load(Relaxed) => 0,
+            Err(_) => implied_limit::bytes(value),
         }
     }
 
@@ -512,13 +501,6 @@ fn data_size_number(size: DataSize) -> i64 {
 }
 
 #[inline]
-fn data_limit_bytes(value: impl Fn(Setting) -> i64) -> u64 {
-    let size = u64::try_from(value(Setting::MaxDataSize)).map_or(DataSize::Auto, DataSize::Bytes);
-    let policy = Policy::ALL[value(Setting::MaxMemoryPolicy) as usize];
-    size.bytes(value(Setting::MaxMemory).cast_unsigned(), policy)
-}
-
-#[inline]
 fn script_limits(value: impl Fn(Setting) -> i64) -> ScriptLimits {
     ScriptLimits {
         text_bytes: usize::try_from(value(Setting::MaxScriptSize)).unwrap_or(usize::MAX),
@@ -551,25 +533,6 @@ mod tests {
         ] {
             let limit = limit_after(&settings, changes);
             assert_eq!(limit.max.data, expected, "{changes}");
-        }
-    }
-
-    #[test]
-    fn disk_limits_only_a_cache() {
-        let settings = Settings::new(&ClientOptions::default());
-        for (changes, expected) in [
-            ("maxmemory-policy allkeys-lru", 660),
-            ("maxmemory-policy noeviction", u64::MAX),
-        ] {
-            limit_after(&settings, changes);
-            settings.follow_disk(|| {
-                Some(kvs::Stats {
-                    disk_bytes: 900,
-                    available_bytes: 100,
-                    ..kvs::Stats::default()
-                })
-            });
-            assert_eq!(limit_after(&settings, changes).disk_share_bytes, expected);
         }
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
-use commands::eviction::{MemoryLimit, Policy};
+use commands::eviction::MemoryLimit;
 use commands::keyspace::Footprint;
 use commands::{CommandId, OUT_OF_MEMORY, lookups};
 use parking_lot::Mutex;
@@ -266,6 +266,8 @@ pub struct StorageMetrics {
     pub memory_limit: Option<MemoryLimit>,
     /// The records of the data.
     pub records: Option<Footprint>,
+    /// Number of keys that this process has evicted.
+    pub evicted_keys: u64,
     /// The memory that the parts of the server share.
     pub memory: Option<Arc<MemoryPool>>,
     /// The file system of the data directory.
@@ -283,7 +285,8 @@ impl StorageMetrics {
                 gauge "kvs_memory_charged_bytes" "The part of the budget that the keys take. At the limit, the server rejects or evicts." = limit.share_of_budget(&records);
                 gauge "kvs_data_size_bytes" "Size of the keys and values, as the setting max-data-size counts it." = records.data_bytes();
                 gauge "kvs_data_size_limit_bytes" "The limit that the setting max-data-size gives; 0 for no limit." = if limit.max.data == u64::MAX { 0 } else { limit.max.data };
-                gauge "kvs_memory_eviction_enabled" "1 if the server evicts keys at the memory limit; 0 if it rejects writes." = u8::from(limit.policy != Policy::NoEviction);
+                gauge "kvs_memory_eviction_enabled" "1 if the server has an eviction policy and a limit for it; 0 if it only rejects writes." = u8::from(limit.evicts());
+                counter "kvs_evicted_keys_total" "Keys that the eviction policy has removed; in a cluster, only the leader counts them." = self.evicted_keys;
             }
         }
         if let Some(memory) = &self.memory {

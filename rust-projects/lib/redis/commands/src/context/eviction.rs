@@ -153,14 +153,24 @@ impl Size {
     }
 }
 
+/// One of the two limits.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum LimitKind {
+    /// The limit on [`Size::memory`], which the memory budget gives.
+    #[default]
+    Memory,
+    /// The limit on [`Size::data`].
+    Data,
+}
+
 /// The limits on the data of all databases.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MemoryLimit {
     /// The largest size that the data may have; `u64::MAX` for no limit in a dimension.
     pub max: Size,
-    /// The size of the data in bytes above which the policy evicts to keep the disk from filling
-    /// up. Unlike `max`, it rejects no write.
-    pub disk_share_bytes: u64,
+    /// False if `max.memory` follows from the machine's memory. The operator has not chosen that
+    /// limit, so it rejects writes, but evicts nothing.
+    pub is_budget_chosen: bool,
     /// The budget of the whole process that `max.memory` is a part of, in bytes.
     pub budget_bytes: u64,
     /// Selects the keys to remove if the data exceeds a limit.
@@ -177,7 +187,7 @@ impl MemoryLimit {
                 memory: u64::MAX,
                 data: data_bytes,
             },
-            disk_share_bytes: u64::MAX,
+            is_budget_chosen: true,
             budget_bytes: u64::MAX,
             policy,
             seed: 0,
@@ -216,6 +226,11 @@ impl MemoryLimit {
         self.share_of_budget(records).max(for_data)
     }
 
+    /// Returns true if the policy removes keys at one of the limits.
+    pub fn evicts(&self) -> bool {
+        self.policy != Policy::NoEviction && (self.is_budget_chosen || self.max.data != u64::MAX)
+    }
+
     /// Returns a line for the log that names both limits and the policy.
     pub fn summary(&self) -> String {
         let size = |bytes: u64| match bytes {
@@ -223,8 +238,13 @@ impl MemoryLimit {
             ..0x10_0000 => format!("{bytes} bytes"),
             _ => format!("{} MiB", bytes >> 20),
         };
+        let remark = if self.policy == Policy::NoEviction || self.evicts() {
+            ""
+        } else {
+            " (it evicts nothing without --max-memory or --max-data-size)"
+        };
         format!(
-            "memory budget: {}, limit on the data: {}, eviction policy: {}",
+            "memory budget: {}, limit on the data: {}, eviction policy: {}{remark}",
             size(self.budget_bytes),
             size(self.max.data),
             self.policy.name()
@@ -235,9 +255,10 @@ impl MemoryLimit {
     /// with this limit can reach, as after a restart with a smaller budget.
     pub fn budget_warning(&self, reader: &dyn Reader) -> Option<String> {
         let memory = self.size(&Footprint::of_engine(reader).ok()?).memory;
-        let consequence = match self.policy {
-            Policy::NoEviction => "writes are rejected",
-            _ => "keys are evicted or writes are rejected",
+        let consequence = if self.policy != Policy::NoEviction && self.is_budget_chosen {
+            "keys are evicted or writes are rejected"
+        } else {
+            "writes are rejected"
         };
         (memory > self.ceiling().memory).then(|| {
             format!(
@@ -247,14 +268,6 @@ impl MemoryLimit {
                 self.max.memory >> 20
             )
         })
-    }
-
-    /// Returns the size above which the policy evicts.
-    fn eviction_threshold(&self) -> Size {
-        Size {
-            data: self.max.data.min(self.disk_share_bytes),
-            ..self.max
-        }
     }
 
     /// Returns the size beyond which even exempt commands may not add records.
@@ -373,6 +386,8 @@ pub struct Eviction {
     /// the recent writes have added more than one eviction can remove. This is the new value
     /// of [`crate::Context::is_full`].
     pub is_full: bool,
+    /// The limit for which the victims are removed.
+    pub cause: LimitKind,
 }
 
 impl Eviction {
@@ -482,8 +497,8 @@ impl Evictor {
         let needs_relief = is_fragmented && now.steady_ms >= self.next_relief_ms;
         if !self.must_measure() && !needs_relief {
             return Ok(Eviction {
-                victims: Vec::new(),
                 is_full: self.is_full,
+                ..Eviction::default()
             });
         }
 
@@ -495,10 +510,13 @@ impl Evictor {
         self.is_beyond_ceiling = used.exceeds(limit.ceiling());
 
         let excess = used.minus(limit.max);
-        let mut goal = self.goal(used.minus(limit.eviction_threshold()));
+        let mut goal = self.goal(excess);
         if needs_relief {
             self.next_relief_ms = now.steady_ms + RELIEF_INTERVAL_MS;
             goal.memory = goal.memory.max(STEP_BYTES);
+        }
+        if !limit.is_budget_chosen {
+            goal.memory = 0;
         }
         if let Some(table) = self.recency.as_mut().filter(|table| table.has_grown) {
             table.trim(reader)?;
@@ -516,7 +534,7 @@ impl Evictor {
         };
 
         if victims.is_empty() {
-            let mut room = limit.eviction_threshold().minus(used);
+            let mut room = limit.max.minus(used);
             room.memory = room.memory.min(MAX_UNMEASURED_BYTES);
             self.room = Some(room);
             self.written = Size::default();
@@ -529,8 +547,14 @@ impl Evictor {
             self.is_full = self.written != Size::default();
         }
 
-        let is_full = self.is_full;
-        Ok(Eviction { victims, is_full })
+        Ok(Eviction {
+            victims,
+            is_full: self.is_full,
+            cause: match goal.data {
+                0 => LimitKind::Memory,
+                _ => LimitKind::Data,
+            },
+        })
     }
 
     /// Returns the size that the next eviction should free, if the data has this `excess`.
@@ -538,7 +562,7 @@ impl Evictor {
         let most = self.written.map(|written| STEP_BYTES + 2 * written);
         let least = self
             .limit
-            .eviction_threshold()
+            .max
             .map(|max| STEP_BYTES.min(max / MIN_STEP_DIVISOR));
         let step = excess.zip(most, u64::min);
         step.zip(

@@ -56,6 +56,24 @@ fn is_out_of_memory(reply: &Reply) -> bool {
 }
 
 #[test]
+fn memory_evicts_only_if_the_operator_has_limited_it() {
+    for is_budget_chosen in [true, false] {
+        let mut limit = MemoryLimit::new(u64::MAX, Policy::AllKeysLru);
+        limit.max.memory = 2000;
+        limit.is_budget_chosen = is_budget_chosen;
+        let store = &mut Store::new();
+        store.local.limit_memory(Some(limit));
+
+        let replies = (0..1000).map(|key| run(store, &format!("SET {key} 1")));
+        let rejected = replies.filter(is_out_of_memory).count();
+        assert_eq!(rejected == 0, is_budget_chosen);
+        if !is_budget_chosen {
+            assert_eq!(run(store, "DBSIZE"), Reply::Integer(1000 - rejected as i64));
+        }
+    }
+}
+
+#[test]
 fn noeviction_refuses_growth_until_a_key_is_deleted() {
     let store = &mut Store::new();
     limit_to_three_values(store, Policy::NoEviction);

@@ -12,7 +12,7 @@ use std::sync::{Arc, LazyLock};
 use storage::kvs;
 use storage::pool::{Ceilings, MemoryPool};
 
-use crate::runtime::process::available_memory_bytes;
+use crate::runtime::process::{container_memory_bytes, system_memory_bytes};
 
 const MIB: u64 = 1 << 20;
 const GIB: u64 = 1 << 30;
@@ -21,8 +21,14 @@ const GIB: u64 = 1 << 30;
 const MIN_BYTES: u64 = 256 * MIB;
 /// The budget in bytes if neither the operator nor the system gives one.
 const FALLBACK_BYTES: u64 = 8 * GIB;
-/// Memory of the container or the machine in bytes; `None` if the system does not report it.
-static AVAILABLE_BYTES: LazyLock<Option<u64>> = LazyLock::new(available_memory_bytes);
+/// The budget without `--max-memory`; `None` if the system does not report its memory.
+static AVAILABLE: LazyLock<Option<MemoryBudget>> = LazyLock::new(|| {
+    let container_bytes = container_memory_bytes();
+    Some(MemoryBudget {
+        bytes: container_bytes.or_else(system_memory_bytes)?,
+        is_chosen: container_bytes.is_some(),
+    })
+});
 
 /// The way in which a server keeps its data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,6 +44,8 @@ pub enum Deployment {
 pub struct MemoryBudget {
     /// The whole budget. It never exceeds the available memory.
     pub(crate) bytes: u64,
+    /// True if the operator has set a limit, for the server or for its container.
+    pub(crate) is_chosen: bool,
 }
 
 impl MemoryBudget {
@@ -45,9 +53,11 @@ impl MemoryBudget {
     #[inline]
     pub(crate) fn new(max_memory: u64) -> Self {
         let configured = (max_memory != 0).then_some(max_memory);
-        let least = configured.into_iter().chain(*AVAILABLE_BYTES).min();
+        let available = *AVAILABLE;
+        let limits = configured.into_iter().chain(available.map(|it| it.bytes));
         Self {
-            bytes: least.unwrap_or(FALLBACK_BYTES),
+            bytes: limits.min().unwrap_or(FALLBACK_BYTES),
+            is_chosen: configured.is_some() || available.is_some_and(|it| it.is_chosen),
         }
     }
 
@@ -113,6 +123,7 @@ impl MemoryBudget {
     fn covering_fixed_costs(self) -> Self {
         Self {
             bytes: self.bytes.max(MIN_BYTES),
+            ..self
         }
     }
 
@@ -144,7 +155,10 @@ mod tests {
         let sizes = (0..=40).flat_map(|power| [1 << power, 3 << power >> 1]);
         for deployment in [Deployment::Standalone, Deployment::Replicated] {
             let limits = Vec::from_iter(sizes.clone().map(|bytes| {
-                let budget = MemoryBudget { bytes };
+                let budget = MemoryBudget {
+                    bytes,
+                    is_chosen: true,
+                };
                 let Ceilings { total, resident } = budget.ceilings(deployment);
                 let keys = budget.key_bytes(deployment);
 

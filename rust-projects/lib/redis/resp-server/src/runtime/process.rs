@@ -60,11 +60,12 @@ pub(crate) fn system_memory_bytes() -> Option<u64> {
     size_field(&fs::read_to_string("/proc/meminfo").ok()?, "MemTotal:")
 }
 
-/// Returns the memory that this process may use, in bytes; `None` if the system has no `/proc`.
-pub(crate) fn available_memory_bytes() -> Option<u64> {
-    let read = |path: &Path| fs::read_to_string(path).ok();
-    let limits = [system_memory_bytes(), control_group_limit(read)];
-    limits.into_iter().flatten().min()
+/// Returns the memory limit of the container or the systemd service, in bytes; `None` if there is
+/// none below the machine's memory.
+pub(crate) fn container_memory_bytes() -> Option<u64> {
+    let limit = control_group_limit(|path| fs::read_to_string(path).ok())?;
+    // Version 1 of control groups reports a huge number instead of no limit.
+    (limit < system_memory_bytes()?).then_some(limit)
 }
 
 /// Returns the lowest limit on memory among the control groups of this process, in bytes.
