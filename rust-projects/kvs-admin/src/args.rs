@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser, Subcommand};
+use resp_server::redis_files::is_snapshot;
 
 use crate::cluster::Verb;
 
@@ -14,6 +15,7 @@ Examples:
   kvs-admin stats --json /var/lib/kvs
   kvs-admin backup /var/lib/kvs /backup/monday
   kvs-admin restore /backup/monday /var/lib/kvs
+  kvs-admin restore /backup/dump.rdb /var/lib/kvs
   kvs-admin copy --from dump.rdb --to /var/lib/kvs
   kvs-admin copy --from redis://127.0.0.1:4000 --to pairs.jsonl
   kvs-admin copy --from /var/lib/kvs --to tikv://127.0.0.1:2379/shop
@@ -76,14 +78,20 @@ pub(crate) enum Action {
         #[arg(long, value_name = "FILE")]
         password_file: Option<PathBuf>,
     },
-    /// Copy a backup to a new data directory and verify the copy
+    /// Restore a backup or an RDB file, and verify the result
+    ///
+    /// An RDB file replaces the store in the data directory. That store moves to the subdirectory
+    /// `replaced`, and its ACL users stay.
     Restore {
-        /// Directory with the backup
+        /// Directory with the backup, or an RDB file
         from: PathBuf,
-        /// New data directory; must be empty or not exist
+        /// Data directory; for a backup, it must be empty or not exist
         dir: PathBuf,
+        /// Go on without what `kvs-admin copy` cannot carry over from an RDB file
+        #[arg(long)]
+        accept_losses: bool,
     },
-    /// Copy keys between directories, servers, TiKV and JSON lines, or from a dump.rdb
+    /// Copy keys between directories, servers, TiKV, RDB files and JSON lines
     Copy(crate::copy::Options),
     /// Administer a cluster: membership changes, leadership transfer, backups
     #[command(subcommand)]
@@ -95,8 +103,9 @@ impl Arguments {
     /// invalid.
     pub(crate) fn check(&self) {
         match &self.action {
+            Action::Restore { from, .. } if is_snapshot(from) => return,
             Action::Restore { from, .. } if from.is_file() => misuse(format!(
-                "{} is a file: use `kvs-admin cluster restore` for the backup of a cluster, and `kvs-admin copy` for a dump.rdb or JSON lines",
+                "{} is not an RDB file: use `kvs-admin cluster restore` for the backup of a cluster, and `kvs-admin copy` for JSON lines",
                 from.display()
             )),
             Action::Cluster(Verb::Restore { file, .. }) if file.is_dir() => misuse(format!(
@@ -116,7 +125,7 @@ impl Arguments {
             _ => {}
         }
 
-        if let Action::Restore { from, dir } = &self.action
+        if let Action::Restore { from, dir, .. } = &self.action
             && is_empty(from)
             && !is_empty(dir)
         {
@@ -126,7 +135,7 @@ impl Arguments {
             ));
         }
 
-        if let Action::Backup { dir: from, to, .. } | Action::Restore { from, dir: to } =
+        if let Action::Backup { dir: from, to, .. } | Action::Restore { from, dir: to, .. } =
             &self.action
             && (is_inside(to, from) || is_inside(from, to))
         {

@@ -60,6 +60,28 @@ pub(crate) fn create_locked(partial: &Path) -> Result<File, Failure> {
     lock(create_private(partial)?)
 }
 
+/// Lets `fill` write a new file, whose temporary path it also gets. The file gets the name `path`
+/// only when it is complete and durable, and only its owner can read it.
+pub(crate) fn write_file<T>(
+    path: &Path,
+    fill: impl FnOnce(&File, &Path) -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    let partial = storage::file::partial_path(path);
+    let file = create_locked(&partial)?;
+    let sync = |result| file.sync_all().map(|()| result).map_err(Failure::Output);
+    let written = fill(&file, &partial).and_then(sync);
+    if written.is_err() {
+        // The original error is more important.
+        let _ = fs::remove_file(&partial);
+    }
+
+    match written {
+        Ok(result) => publish(&partial, path).map(|()| result),
+        Err(Failure::Output(error)) => Err(Failure::io("write", path)(error)),
+        Err(failure) => Err(failure),
+    }
+}
+
 /// Creates a new file that only its owner can open.
 fn create_private(path: &Path) -> Result<File, Failure> {
     File::options()
@@ -120,7 +142,7 @@ fn data_files(dir: &Path) -> Result<(Vec<PathBuf>, u64), Failure> {
     Ok((paths, total))
 }
 
-fn is_data(path: &Path) -> bool {
+pub(crate) fn is_data(path: &Path) -> bool {
     let extension = path.extension().and_then(|extension| extension.to_str());
     matches!(extension, Some("segment" | "hint")) || path.ends_with("KEYPROOF")
 }

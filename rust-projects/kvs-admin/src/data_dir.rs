@@ -65,7 +65,7 @@ pub(crate) fn refuse_node_state(dir: &Path) -> Result<(), Failure> {
 }
 
 /// Returns the file KEYPROOF of `dir`, or a segment if that file is missing.
-fn data_file(dir: &Path) -> Result<Option<PathBuf>, Failure> {
+pub(crate) fn data_file(dir: &Path) -> Result<Option<PathBuf>, Failure> {
     let identity = dir.join("KEYPROOF");
     if RealFs.exists(&identity)? {
         return Ok(Some(identity));

@@ -1,4 +1,4 @@
-//! Backup of a running `kvs-server`: the server saves its data with BGSAVE, and `kvs-admin` copies
+//! Backup of a running `kvs-server`: the server writes a checkpoint, and `kvs-admin` copies
 //! the result.
 
 use std::fs::{File, TryLockError};
@@ -12,7 +12,8 @@ use resp_server::connect::{ConnectError, Connection, Credentials, connect};
 use crate::failure::Failure;
 
 const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// A checkpoint waits for a running compaction, and copies all data if hard links do not work.
+const CHECKPOINT_TIMEOUT: Duration = Duration::from_hours(6);
 
 /// Lets the server at `addr` save a backup in its data directory `dir`. Returns the directory of
 /// the backup, and a lock that keeps other runs of `kvs-admin` away from this directory.
@@ -40,11 +41,11 @@ pub(crate) fn save(
         TryLockError::Error(error) => Failure::io("lock", &identity)(error),
     })?;
 
-    // If `dir` belongs to this server, BGSAVE gives `bgsave` a new inode.
+    // If `dir` belongs to this server, the checkpoint gives `bgsave` a new inode.
     let backup = dir.join("bgsave");
     let inode = || backup.metadata().ok().map(|found| found.ino());
     let before = inode();
-    bgsave(&mut open(addr, password_file)?).map_err(failure)?;
+    checkpoint(&mut open(addr, password_file, CHECKPOINT_TIMEOUT)?).map_err(failure)?;
     if inode() == before {
         let why = format!(
             "{} is not its data directory; check --addr, and delete `bgsave` in the data directory of that server",
@@ -57,40 +58,30 @@ pub(crate) fn save(
 }
 
 pub(crate) fn is_listening(addr: &str) -> bool {
-    open(addr, None).is_ok()
+    open(addr, None, REPLY_TIMEOUT).is_ok()
 }
 
-fn open(addr: &str, password_file: Option<&Path>) -> Result<Connection, ConnectError> {
+fn open(
+    addr: &str,
+    password_file: Option<&Path>,
+    timeout: Duration,
+) -> Result<Connection, ConnectError> {
     let credentials = Credentials {
         password_file: password_file.map(Path::to_owned),
         ..Credentials::default()
     };
-    connect(addr, None, &credentials, REPLY_TIMEOUT)
+    connect(addr, None, &credentials, timeout)
 }
 
-/// Sends BGSAVE, and waits until the server has finished.
-fn bgsave(client: &mut Connection) -> Result<(), String> {
-    call(client, &[b"BGSAVE"])?;
-    loop {
-        let info = call(client, &[b"INFO", b"persistence"])?;
-        if info.contains("rdb_bgsave_in_progress:1") {
-            std::thread::sleep(POLL_INTERVAL);
-        } else if info.contains("rdb_last_bgsave_status:ok") {
-            return Ok(());
-        } else {
-            return Err("BGSAVE failed; see the log of the server".to_owned());
-        }
-    }
-}
-
-/// Sends a command. Returns the text of a bulk reply, and an empty text for other replies.
-fn call(client: &mut Connection, command: &[&[u8]]) -> Result<String, String> {
-    match client.call(command).map_err(|error| error.to_string())? {
+fn checkpoint(client: &mut Connection) -> Result<(), String> {
+    match client
+        .call(&[b"SAVE", b"CHECKPOINT"])
+        .map_err(|error| error.to_string())?
+    {
         Reply::Error(text) if text.starts_with("NOAUTH") => {
             Err("it needs a password; pass --password-file".to_owned())
         }
         Reply::Error(text) => Err(text.into_owned()),
-        Reply::Bulk(text) => Ok(String::from_utf8_lossy(&text).into_owned()),
-        _ => Ok(String::new()),
+        _ => Ok(()),
     }
 }

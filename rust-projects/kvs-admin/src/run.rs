@@ -35,7 +35,15 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
             let copied = backup(dir, to, addr.as_deref(), password_file.as_deref())?;
             report::print(&copied, json)?;
         }
-        Action::Restore { from, dir: to } => {
+        Action::Restore {
+            from,
+            dir,
+            accept_losses,
+        } if from.is_file() => {
+            let options = copy::Options::restoring(from, dir, *accept_losses);
+            report::print(&copy::run(&options)?, json)?;
+        }
+        Action::Restore { from, dir: to, .. } => {
             if kvs::has_unusable_list(&RealFs, from)? {
                 return Err(Failure::UnusableList(from.clone()));
             }

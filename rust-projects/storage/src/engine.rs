@@ -63,6 +63,12 @@ pub trait Reader {
     /// direction. An empty or inverted range contains none.
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_>;
 
+    /// Works like a forward [`Reader::scan`], for a caller that reads it to its end and may wait
+    /// for the disk. The engine `kvs` then reads ahead.
+    fn scan_all(&self, range: &KeyRange) -> Entries<'_> {
+        self.scan(range, Direction::Forward)
+    }
+
     /// Returns the keys that `range` contains at the time of the call, in the given direction.
     fn scan_keys(&self, range: &KeyRange, direction: Direction) -> Keys<'_> {
         Box::new(
@@ -361,6 +367,10 @@ impl<T: ForwardsReads> Reader for T {
 
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
         self.reader().scan(range, direction)
+    }
+
+    fn scan_all(&self, range: &KeyRange) -> Entries<'_> {
+        self.reader().scan_all(range)
     }
 
     fn scan_keys(&self, range: &KeyRange, direction: Direction) -> Keys<'_> {

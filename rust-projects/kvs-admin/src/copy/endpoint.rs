@@ -9,28 +9,27 @@ use bytes::Bytes;
 use commands::acl::DEFAULT_USER;
 use commands::clock::StoreTime;
 use commands::glob::{Case, Pattern};
-use commands::rdb;
 use commands::{Database, LocalState, Pair, keyspace};
 use executor::{Budget, Effects, Interpreter, stored_libraries};
 use resp::Reply;
 use resp_server::connect::Credentials;
+use resp_server::unfinished_copy::MARKER_KEY;
 use storage::file::RealFs;
 use storage::kvs::{self, LogEngine};
-use storage::{Engine, Identity, Limits, Reader};
+use storage::{Batch, Engine, Identity, Limits, Reader, SyncPolicy};
 use storage_tikv::{CachedView, Location, TikvEngine, Timestamp, View};
 
 use super::json_file::{JsonReader, STANDARD_STREAM};
 use super::losses::{Loss, Losses, SizeLimits};
 use super::parts::Request;
+use super::rdb_file::RdbFile;
 use super::reply;
-use super::server::{Server, Take, database, require_success};
+use super::server::{Server, Take, require_success};
 use crate::data_dir;
 use crate::failure::Failure;
 
 /// The pattern that matches every key.
 pub(super) const ALL_KEYS: &[u8] = b"*";
-/// The key in database 0 of the target that marks an unfinished copy.
-pub(super) const MARKER_KEY: &str = "keyproof:copy";
 
 /// Time for which a cluster keeps the versions that an interrupted copy needs, in seconds.
 const KEEP_S: u32 = 3600;
@@ -116,11 +115,6 @@ impl fmt::Display for Endpoint {
 }
 
 impl Endpoint {
-    /// Returns false for a directory that does not exist.
-    pub(super) fn exists(&self) -> bool {
-        !matches!(self, Self::Store(Location::Directory(dir)) if !dir.exists())
-    }
-
     /// Refuses a node's directory, which may lack committed writes, and which only Raft may change.
     pub(super) fn refuse_node_directory(&self) -> Result<(), Failure> {
         match self {
@@ -159,7 +153,7 @@ pub(super) struct Selection<'a> {
 /// A source or target that is ready to be read or written.
 pub(super) enum OpenEndpoint {
     Server(Server),
-    Rdb(PathBuf),
+    Rdb(RdbFile),
     Json(JsonReader),
     Directory(LogEngine, LocalState, PathBuf),
     /// The view is the content that a source shows for the whole copy.
@@ -193,7 +187,7 @@ impl OpenEndpoint {
                 Self::Server(Server::connect(addr, &without_tls)?)
             }
             Endpoint::TlsServer(addr) => Self::Server(Server::connect(addr, credentials)?),
-            Endpoint::Rdb(path) => Self::Rdb(path.clone()),
+            Endpoint::Rdb(path) => Self::Rdb(RdbFile::open(path)?),
             Endpoint::Json(path) => Self::Json(JsonReader::open(path)?),
             Endpoint::Store(Location::Directory(dir)) => {
                 let engine = data_dir::open(dir)?;
@@ -213,7 +207,9 @@ impl OpenEndpoint {
             Endpoint::Store(Location::Directory(dir)) => {
                 RealFs.create_own_dir(dir)?;
                 data_dir::require_owner_of_data(dir)?;
-                let engine = LogEngine::open(dir, kvs::Options::default())?;
+                // The copy counts as unfinished until the engine is closed, which syncs it.
+                let options = kvs::Options::default().with_sync(SyncPolicy::Never);
+                let engine = LogEngine::open(dir, options)?;
                 let local = LocalState::load(&engine)?;
                 Self::Directory(engine, local, dir.clone())
             }
@@ -232,6 +228,14 @@ impl OpenEndpoint {
         if let Self::Directory(engine, _, dir) = self {
             engine.list_segments()?;
             Identity::upgrade(&RealFs, dir)?;
+        }
+        Ok(())
+    }
+
+    /// Writes records of the engine to a target directory.
+    pub(super) fn write_records(&self, records: &Batch) -> Result<(), Failure> {
+        if let Self::Directory(engine, ..) = self {
+            engine.write(records)?;
         }
         Ok(())
     }
@@ -399,7 +403,7 @@ impl OpenEndpoint {
     pub(super) fn read(&mut self, take: Take<'_>) -> Result<Losses, Failure> {
         let read = match self {
             Self::Server(server) => return server.read(ALL_KEYS, take),
-            Self::Rdb(path) => return read_rdb(path, take),
+            Self::Rdb(file) => return file.read(take),
             Self::Json(reader) => read_json(reader, take),
             Self::Directory(engine, _, dir) => {
                 let now = StoreTime::load(engine)?.resume(wall_ms());
@@ -430,10 +434,7 @@ impl OpenEndpoint {
         match self {
             Self::Server(server) => server.libraries(),
             Self::Json(_) => Ok(Vec::new()),
-            Self::Rdb(path) => {
-                let libraries = open_rdb(path)?.into_libraries();
-                libraries.map_err(|error| Failure::Rdb(path.clone(), error))
-            }
+            Self::Rdb(file) => file.libraries(),
             Self::Directory(engine, ..) => Ok(stored_libraries(engine)?),
             Self::Cluster(engine, _, None) => Ok(stored_libraries(engine)?),
             Self::Cluster(_, _, Some(view)) => Ok(stored_libraries(view)?),
@@ -534,57 +535,6 @@ fn read_json(reader: &mut JsonReader, take: Take<'_>) -> Result<(), Failure> {
         }
     }
     Ok(())
-}
-
-fn open_rdb(path: &Path) -> Result<rdb::File<std::fs::File>, Failure> {
-    let file = std::fs::File::open(path).map_err(Failure::io("open", path))?;
-    rdb::File::open(file).map_err(|error| match error {
-        rdb::Error::NotRdb => Failure::Copy(format!(
-            "{} is not an RDB file; the name of a file of JSON lines must end with .jsonl",
-            path.display()
-        )),
-        error => Failure::Rdb(path.to_owned(), error),
-    })
-}
-
-fn read_rdb(path: &Path, take: Take<'_>) -> Result<Losses, Failure> {
-    let failure = |error| Failure::Rdb(path.to_owned(), error);
-    let mut file = open_rdb(path)?;
-    let mut losses = Losses::default();
-    let now_ms = wall_ms();
-
-    while let Some(mut record) = file.read().map_err(failure)? {
-        let expiries = &record.field_expiries;
-        if let rdb::Value::Hash(fields) = &mut record.value {
-            fields.retain(|name, _| expiries.get(name).is_none_or(|&at| at >= now_ms));
-        }
-        if record.expires_at_ms.is_some_and(|at| at < now_ms) || record.value.is_void() {
-            continue;
-        }
-
-        let Some(database) = database(record.database) else {
-            losses.add_key(Loss::HighDatabase, record.database, record.key);
-            continue;
-        };
-        if expiries.values().any(|&at| at >= now_ms) {
-            losses.add_key(Loss::FieldTtls, record.database, record.key.clone());
-        }
-        take(Pair {
-            database,
-            key: record.key,
-            value: record.value,
-            expires_at_ms: record.expires_at_ms,
-        })?;
-    }
-
-    let modules = file.into_module_data();
-    for (database, key) in modules.keys {
-        losses.add_key(Loss::UnsupportedType, database, key);
-    }
-    for name in modules.auxiliary {
-        losses.add(Loss::ModuleData, name.into());
-    }
-    Ok(losses)
 }
 
 #[cfg(test)]

@@ -1,13 +1,13 @@
 //! Reads and writes files of JSON lines.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, BufRead, BufReader, BufWriter, Read, Seek, Write};
 use std::path::{Path, PathBuf};
 
 use commands::Pair;
 
 use super::json;
-use crate::backup::{create_locked, publish};
+use crate::backup::write_file;
 use crate::failure::Failure;
 
 /// The path that stands for standard input or standard output.
@@ -94,8 +94,7 @@ impl JsonReader {
     }
 }
 
-/// Lets `fill` write the content of `path`. The file gets this name only when it is complete and
-/// durable, and only its owner can read it.
+/// Lets `fill` write the content of `path`. See [`write_file`].
 pub(super) fn write(
     path: &Path,
     fill: impl FnOnce(&mut dyn Write) -> Result<(), Failure>,
@@ -104,21 +103,7 @@ pub(super) fn write(
         return fill(&mut command_line::stdout());
     }
     require_replaceable(path)?;
-
-    let partial = storage::file::partial_path(path);
-    let file = create_locked(&partial)?;
-    let written =
-        fill(&mut BufWriter::new(&file)).and_then(|()| file.sync_all().map_err(Failure::Output));
-    if written.is_err() {
-        // The original error is more important.
-        let _ = fs::remove_file(&partial);
-    }
-
-    match written {
-        Ok(()) => publish(&partial, path),
-        Err(Failure::Output(error)) => Err(Failure::io("write", path)(error)),
-        Err(failure) => Err(failure),
-    }
+    write_file(path, |file, _| fill(&mut BufWriter::new(file)))
 }
 
 /// Fails if `path` exists, unless it is a regular file that is empty or begins with a pair.
@@ -137,7 +122,7 @@ fn require_replaceable(path: &Path) -> Result<(), Failure> {
 }
 
 /// Copies the content of `pipe` to a file that has no name, so that other users cannot open it.
-fn save_pipe(mut pipe: impl Read) -> Result<File, Failure> {
+pub(super) fn save_pipe(mut pipe: impl Read) -> Result<File, Failure> {
     let dir = std::env::temp_dir();
     let saved = tempfile::tempfile_in(&dir).and_then(|mut file| {
         io::copy(&mut pipe, &mut file)?;

@@ -7,7 +7,7 @@ use std::io::{IsTerminal, Write};
 use bytes::Bytes;
 use commands::Pair;
 use commands::keyspace::KEY_OVERHEAD_BYTES;
-use commands::rdb::Value;
+use commands::rdb::{Record, Value};
 use serde::{Serialize, Serializer};
 
 use crate::failure::Failure;
@@ -24,12 +24,18 @@ const COMMAND_BYTES: usize = 256;
 #[serde(rename_all = "snake_case")]
 pub(super) enum Loss {
     Users,
+    Functions,
     FieldTtls,
+    MemberTtls,
+    EvictionProtection,
+    IdempotencyKeys,
+    UnknownEncoding,
     UnsupportedType,
     ModuleData,
     HighDatabase,
     TooLarge,
     LaterWrites,
+    StaleReplica,
 }
 
 impl Loss {
@@ -37,12 +43,26 @@ impl Loss {
         match self {
             Self::Users => "ACL users, which you must create again with ACL SETUSER",
             Self::FieldTtls => "hashes whose fields lose their TTLs, and then never expire",
-            Self::UnsupportedType => "keys of a type that keyproof lacks, such as JSON",
-            Self::ModuleData => "data of modules outside of keys, such as search indexes",
+            Self::Functions => "stored functions, which an RDB file would keep",
+            Self::MemberTtls => "sets whose members lose their TTLs, and then never expire",
+            Self::EvictionProtection => {
+                "keys that lose the protection of BLESS, and can then be evicted"
+            }
+            Self::IdempotencyKeys => "streams that lose the idempotency keys of XADD IDMP",
+            Self::UnknownEncoding => {
+                "keys with an unknown encoding, which keep only what their type's ordinary commands show"
+            }
+            Self::UnsupportedType => {
+                "keys of a type that keyproof lacks, such as JSON, arrays or Roaring bitmaps"
+            }
+            Self::ModuleData => "data of modules besides values, such as search indexes",
             Self::HighDatabase => "keys in a database above 15, which SWAPDB can move",
             Self::TooLarge => "keys whose name, value or element is too long for the target",
             Self::LaterWrites => {
-                "writes after the snapshot, in this newer append-only file; let Redis SAVE again"
+                "writes that this append-only file may have after the snapshot; let Redis SAVE again, and copy the files with their times, as `cp -p` does"
+            }
+            Self::StaleReplica => {
+                "the writes that this replica has missed, because it has lost its primary; copy from the primary"
             }
         }
     }
@@ -106,10 +126,82 @@ impl Losses {
         });
     }
 
-    /// Returns the database and the name of each hash with expiring fields.
-    pub(super) fn expiring_hashes(&self) -> impl Iterator<Item = (u64, &Bytes)> {
-        let hashes = self.0.get(&Loss::FieldTtls).into_iter().flatten();
-        hashes.filter_map(|hash| Some((hash.database?, &hash.name)))
+    /// Returns true if one of the losses is about a key.
+    pub(super) fn has_keys(&self) -> bool {
+        self.0
+            .values()
+            .flatten()
+            .any(|subject| subject.database.is_some())
+    }
+
+    /// Returns true for a key whose fields or members expire, so that it changes by itself.
+    pub(super) fn has_expiring_elements(&self, database: u64, key: &[u8]) -> bool {
+        let subject = Subject {
+            database: Some(database),
+            name: Bytes::copy_from_slice(key),
+        };
+        let kinds = [Loss::FieldTtls, Loss::MemberTtls];
+        kinds
+            .iter()
+            .filter_map(|kind| self.0.get(kind))
+            .any(|keys| keys.contains(&subject))
+    }
+
+    /// Returns the part of `record` that the target can store, and adds the rest. Returns `None` if
+    /// there is no such part, or if the key has expired at `now_ms`.
+    pub(super) fn extract(&mut self, record: Record, now_ms: u64) -> Option<Pair> {
+        let Record {
+            database: number,
+            key,
+            mut content,
+            expires_at_ms,
+        } = record;
+        content.remove_expired(now_ms);
+        if expires_at_ms.is_some_and(|at| at < now_ms) || content.is_void() {
+            return None;
+        }
+
+        let mut add = |loss| self.add_key(loss, number, key.clone());
+        let Some(database) = super::server::database(number) else {
+            add(Loss::HighDatabase);
+            return None;
+        };
+        let Some(value) = content.value else {
+            add(Loss::UnsupportedType);
+            return None;
+        };
+
+        let ttls = match value {
+            Value::Set(_) => Loss::MemberTtls,
+            _ => Loss::FieldTtls,
+        };
+        let attributes = content.attributes;
+        for (is_lost, loss) in [
+            (!content.expiries.is_empty(), ttls),
+            (attributes.is_protected, Loss::EvictionProtection),
+            (attributes.has_idempotency_keys, Loss::IdempotencyKeys),
+            (attributes.has_module_data, Loss::ModuleData),
+        ] {
+            if is_lost {
+                add(loss);
+            }
+        }
+
+        Some(Pair {
+            database,
+            key,
+            value,
+            expires_at_ms,
+        })
+    }
+
+    /// Shows the losses so far to a user at a terminal, who then need not wait for the others.
+    pub(super) fn announce(&self) {
+        if std::io::stderr().is_terminal() {
+            command_line::print_to_stderr(format_args!(
+                "The copy cannot carry over:\n{self}Looking for more in the keys; Ctrl-C stops."
+            ));
+        }
     }
 
     /// Asks a user at a terminal whether to accept the losses. Returns false if there is no

@@ -4,22 +4,21 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use commands::rdb::{Group, PendingEntry, Stream, StreamId, Value};
+use commands::rdb::{Content, Group, PendingEntry, Stream, StreamId, Value};
 use resp::Reply;
 use resp_server::connect::Connection;
 
 use super::parts::text;
 use super::reply::{
-    Content, Error, Result, items, optional_number, parse, string, strings, time_ms, tuple,
+    Error, Result, is_unknown_command, items, optional_number, parse, string, strings, time_ms,
+    tuple,
 };
 
 /// Number of elements in a page, unless the server refuses so many.
 const PAGE_ELEMENTS: usize = 1024;
 /// Length of a page of a string, in bytes.
 const PAGE_BYTES: usize = 4 << 20;
-/// The reply of PEXPIRETIME for a key that does not exist.
-const NO_SUCH_KEY: i64 = -2;
-/// The reply of HPTTL for a field that never expires.
+/// The reply of HPEXPIRETIME for a field that never expires.
 const NO_TTL: i64 = -1;
 
 /// Reads `key` in the selected database. Returns `None` if it does not exist.
@@ -41,26 +40,21 @@ pub(super) fn read(connection: &mut Connection, key: &Bytes) -> Result<Option<Co
                 Ok((string(member)?, parse(score, |text| text.parse().ok())?))
             })?),
             "stream" => Value::Stream(Box::new(pages.stream()?)),
-            other => return Err(Error::UnsupportedType(other.to_owned())),
+            _ => return Ok(Some(Content::default())),
         },
         other => return Err(Error::from_reply(other)),
     };
 
-    let has_field_ttls = match &value {
-        Value::Hash(fields) => pages.has_field_ttls(fields)?,
-        _ => false,
+    let expiries = match &value {
+        Value::Hash(fields) => pages.expiries("HPEXPIRETIME", "FIELDS", fields.keys())?,
+        Value::Set(members) => pages.expiries("SPEXPIRETIME", "MEMBERS", members.iter())?,
+        _ => BTreeMap::new(),
     };
-
-    Ok(match pages.call("PEXPIRETIME", &[])? {
-        // The key has expired or was deleted meanwhile.
-        Reply::Integer(NO_SUCH_KEY) => None,
-        _ if value.is_void() => None,
-        at => Some(Content {
-            value,
-            expires_at_ms: optional_number(&at)?,
-            has_field_ttls,
-        }),
-    })
+    Ok(Some(Content {
+        value: Some(value),
+        expiries,
+        ..Content::default()
+    }))
 }
 
 /// A reader of one key's value, page by page.
@@ -121,22 +115,29 @@ impl Pages<'_> {
         })
     }
 
-    /// Returns true if one of the hash's `fields` has its own TTL, or has expired meanwhile.
-    fn has_field_ttls(&mut self, fields: &BTreeMap<Bytes, Bytes>) -> Result<bool> {
-        for names in Vec::from_iter(fields.keys().cloned()).chunks(self.count) {
-            let args = [&["FIELDS".into(), text(names.len())], names].concat();
-            let ttls = self.call("HPTTL", &args)?;
-            if matches!(&ttls, Reply::Error(text) if text.starts_with("ERR unknown command")) {
+    /// Returns the expiry times of those of `names` that have their own. One that has expired
+    /// meanwhile gets the time 0.
+    fn expiries<'b>(
+        &mut self,
+        command: &str,
+        keyword: &'static str,
+        names: impl Iterator<Item = &'b Bytes>,
+    ) -> Result<BTreeMap<Bytes, u64>> {
+        let mut expiries = BTreeMap::new();
+        for names in Vec::from_iter(names.cloned()).chunks(self.count) {
+            let args = [&[keyword.into(), text(names.len())], names].concat();
+            let times = self.call(command, &args)?;
+            if is_unknown_command(&times) {
                 break;
             }
-            if items(&ttls)?
-                .iter()
-                .any(|ttl| *ttl != Reply::Integer(NO_TTL))
-            {
-                return Ok(true);
+
+            for (name, time) in names.iter().zip(items(&times)?) {
+                if *time != Reply::Integer(NO_TTL) {
+                    expiries.insert(name.clone(), number(time)?);
+                }
             }
         }
-        Ok(false)
+        Ok(expiries)
     }
 
     /// Reads a collection whose elements are `N` items of a reply.

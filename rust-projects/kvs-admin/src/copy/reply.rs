@@ -1,7 +1,7 @@
 //! Takes the replies of a server apart.
 
 use bytes::Bytes;
-use commands::rdb::{self, Value};
+use commands::rdb;
 use resp::{ClientError, Reply};
 
 use crate::failure::Failure;
@@ -20,9 +20,6 @@ pub(super) enum Error {
     /// A reply does not have the form that Redis documents.
     #[error("unexpected reply from the server: {0:.200}")]
     Unexpected(String),
-    /// The value has a type that keyproof lacks, such as that of a module.
-    #[error("values of the type {0} are not supported")]
-    UnsupportedType(String),
     /// The reply of DUMP cannot be decoded.
     #[error(transparent)]
     Payload(#[from] rdb::Error),
@@ -44,12 +41,9 @@ impl From<Error> for Failure {
     }
 }
 
-/// The content of a key.
-pub(super) struct Content {
-    pub(super) value: Value,
-    pub(super) expires_at_ms: Option<u64>,
-    /// True for a hash whose fields have their own TTLs, which `value` lacks.
-    pub(super) has_field_ttls: bool,
+/// Returns true if the server lacks the command or the subcommand.
+pub(super) fn is_unknown_command(reply: &Reply) -> bool {
+    matches!(reply, Reply::Error(text) if text.starts_with("ERR unknown"))
 }
 
 pub(super) fn items(reply: &Reply) -> Result<&[Reply]> {

@@ -6,16 +6,19 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use bytes::Bytes;
-use commands::rdb::{self, Value};
+use commands::glob::{Case, Pattern};
+use commands::rdb::{self, Content, Record};
 use commands::{Database, Pair};
 use resp::{ClientError, Reply};
 use resp_server::connect::{Connection, Credentials, connect, requires_tls};
 
+use super::endpoint::ALL_KEYS;
 use super::losses::{Loss, Losses, SizeLimits};
 use super::pages;
 use super::parts::Request;
 use super::reply::{
-    Content, Error, Result, items, optional_number, parse, string, strings, time_ms, tuple,
+    Error, Result, is_unknown_command, items, optional_number, parse, string, strings, time_ms,
+    tuple,
 };
 use crate::failure::Failure;
 
@@ -31,12 +34,27 @@ const REQUEST_BYTES: usize = 100;
 /// A function that gets the pairs of a source or target. An error stops the reading.
 pub(super) type Take<'a> = &'a mut dyn FnMut(Pair) -> Result<(), Failure>;
 
+/// The content of a key, and its expiry time in milliseconds since 1970.
+type Found = (Content, Option<u64>);
+
+/// The reply to a request for the expiry of a key.
+enum Expiry {
+    /// The time in milliseconds since 1970; `None` if the key does not expire.
+    At(Option<u64>),
+    /// The key has expired or was deleted meanwhile.
+    NoSuchKey,
+}
+
 /// A connection to a server.
 pub(super) struct Server {
     addr: String,
     connection: Connection,
     /// The numbers of the databases above 15 that have keys.
     high_databases: Vec<u64>,
+    is_stale_replica: bool,
+    /// True if BLESS protects any key.
+    has_protected_keys: bool,
+    has_search_module: bool,
 }
 
 impl Server {
@@ -46,6 +64,9 @@ impl Server {
             addr: addr.to_owned(),
             connection: connect(addr, None, credentials, REPLY_TIMEOUT)?,
             high_databases: Vec::new(),
+            is_stale_replica: false,
+            has_protected_keys: false,
+            has_search_module: false,
         };
 
         let info = match server.call(&[b"INFO"])? {
@@ -73,7 +94,17 @@ impl Server {
             .filter_map(number)
             .filter(|&number| database(number).is_none())
             .collect();
+
+        let has_start = |start| info.lines().any(|line| line.starts_with(start));
+        server.is_stale_replica = has_line("master_link_status:down");
+        server.has_protected_keys = has_start("blessed_keys:") && !has_line("blessed_keys:0");
+        server.has_search_module = has_start("module:name=search,");
         Ok(server)
+    }
+
+    /// Returns true for a replica that is not connected to its primary.
+    pub(super) fn is_stale_replica(&self) -> bool {
+        self.is_stale_replica
     }
 
     /// Returns the size limits that the server reports.
@@ -116,7 +147,7 @@ impl Server {
                 .map_err(|error| self.failure(&error)),
             // Redis 5 and 6 do not know the command. Earlier versions of our servers do not know
             // the subcommand.
-            Reply::Error(text) if text.starts_with("ERR unknown") => Ok(Vec::new()),
+            reply if is_unknown_command(&reply) => Ok(Vec::new()),
             other => Err(self.failure(&Error::from_reply(&other))),
         }
     }
@@ -159,62 +190,84 @@ impl Server {
                 _ => {}
             }
 
-            let mut cursor = Bytes::from("0");
-            loop {
-                let page =
-                    self.call(&[b"SCAN", &cursor, b"MATCH", pattern, b"COUNT", SCAN_COUNT])?;
-                let [next_cursor, keys] = tuple(&page)?;
-                let keys = strings(keys)?;
-                if let Some(database) = database(number) {
-                    self.read_keys(database, &keys, take, &mut losses)?;
-                } else {
-                    for key in keys {
-                        losses.add_key(Loss::HighDatabase, number, key);
+            self.scan(&[b"SCAN"], &[b"MATCH", pattern], |server, keys| {
+                server.read_keys(number, &keys, take, &mut losses)
+            })?;
+            if self.has_protected_keys {
+                let glob = Pattern::new(pattern, Case::Sensitive);
+                self.scan(&[b"BLESS", b"SCAN"], &[b"NO-EVICT"], |_, keys| {
+                    for key in keys.into_iter().filter(|key| glob.matches(key)) {
+                        losses.add_key(Loss::EvictionProtection, number, key);
                     }
-                }
+                    Ok(())
+                })?;
+            }
+        }
 
-                cursor = string(next_cursor)?;
-                if cursor == "0" {
-                    break;
-                }
+        if self.has_search_module && pattern == ALL_KEYS {
+            self.require_ok(&[b"SELECT", b"0"])?;
+            for index in items(&self.call(&[b"FT._LIST"])?)? {
+                let name = match index {
+                    Reply::Simple(name) => name.to_string().into(),
+                    other => string(other)?,
+                };
+                losses.add(Loss::ModuleData, name);
             }
         }
         Ok(losses)
     }
 
+    /// Sends `command` with each cursor and `options`, and passes each page of keys to `take`.
+    fn scan(
+        &mut self,
+        command: &[&[u8]],
+        options: &[&[u8]],
+        mut take: impl FnMut(&mut Self, Vec<Bytes>) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        let mut cursor = Bytes::from("0");
+        loop {
+            let page =
+                self.call(&[command, &[&cursor], options, &[b"COUNT", SCAN_COUNT]].concat())?;
+            let [next_cursor, keys] = tuple(&page)?;
+            take(self, strings(keys)?)?;
+
+            cursor = string(next_cursor)?;
+            if cursor == "0" {
+                return Ok(());
+            }
+        }
+    }
+
     /// Passes the pairs of the `keys` that exist to `take`. `database` must be selected.
     fn read_keys(
         &mut self,
-        database: Database,
+        database: u64,
         mut keys: &[Bytes],
         take: Take<'_>,
         losses: &mut Losses,
     ) -> Result<(), Failure> {
-        let number = database.number().into();
-        let is_before_redis_7 = keys
-            .first()
-            .map_or(Ok(false), |key| self.is_before_redis_7(key))?;
-        let mut finish = |key: &Bytes, found: Result<Option<Content>>| match found {
-            Ok(None) => Ok(()),
-            Ok(Some(content)) => {
-                if content.has_field_ttls {
-                    losses.add_key(Loss::FieldTtls, number, key.clone());
-                }
-                take(Pair {
-                    database,
-                    key: key.clone(),
-                    value: content.value,
-                    expires_at_ms: content.expires_at_ms,
-                })
-            }
-            Err(Error::UnsupportedType(_)) => {
-                losses.add_key(Loss::UnsupportedType, number, key.clone());
-                Ok(())
-            }
-            Err(error) => Err(Failure::Copy(format!(
-                "cannot read the key \"{}\" in database {database}: {error}",
-                key.escape_ascii()
-            ))),
+        let Some(first) = keys.first() else {
+            return Ok(());
+        };
+        let is_before_redis_7 = is_unknown_command(&self.call(&[b"PEXPIRETIME", first])?);
+        let now_ms = self.now_ms()?;
+
+        let mut finish = |key: &Bytes, found: Result<Option<Found>>, losses: &mut Losses| {
+            let found = found.map_err(|error| {
+                let key = key.escape_ascii();
+                Failure::Copy(format!(
+                    "cannot read the key \"{key}\" in database {database}: {error}"
+                ))
+            })?;
+            let record = found.map(|(content, expires_at_ms)| Record {
+                database,
+                key: key.clone(),
+                content,
+                expires_at_ms,
+            });
+            record
+                .and_then(|record| losses.extract(record, now_ms))
+                .map_or(Ok(()), &mut *take)
         };
 
         while !keys.is_empty() {
@@ -224,33 +277,30 @@ impl Server {
             let mut undumped = Vec::new();
             for key in group {
                 match self.receive_dump(is_before_redis_7) {
-                    Err(
-                        Error::Refused(_)
-                        | Error::Payload(
-                            rdb::Error::UnknownType(_)
-                            | rdb::Error::Damaged(_)
-                            | rdb::Error::Unsupported(_),
-                        ),
-                    ) => undumped.push(key),
-                    found => finish(key, found)?,
+                    // The value may be too large for one reply.
+                    Err(Error::Refused(_)) => undumped.push((key, false)),
+                    Err(Error::Payload(rdb::Error::UnknownType(_) | rdb::Error::Damaged(_))) => {
+                        undumped.push((key, true));
+                    }
+                    found => finish(key, found, losses)?,
                 }
             }
 
-            // These values are too large for one reply, or have an encoding that we do not know.
-            for key in undumped {
-                finish(key, pages::read(&mut self.connection, key))?;
+            for (key, is_unknown) in undumped {
+                let found = self.read_in_pages(key, is_before_redis_7);
+                if is_unknown && matches!(&found, Ok(Some((content, _))) if content.value.is_some())
+                {
+                    losses.add_key(Loss::UnknownEncoding, database, key.clone());
+                }
+                finish(key, found, losses)?;
             }
         }
         Ok(())
     }
 
-    /// Returns true if the server is older than Redis 7, which has added PEXPIRETIME.
-    fn is_before_redis_7(&mut self, key: &[u8]) -> Result<bool> {
-        let reply = self.connection.call(&[b"PEXPIRETIME", key])?;
-        Ok(matches!(reply, Reply::Error(text) if text.starts_with("ERR unknown command")))
-    }
-
-    /// Asks for the expiries and values of the first of `keys`. Returns the number of these keys.
+    /// Asks for the values and expiries of the first of `keys`. Returns the number of these keys.
+    ///
+    /// This needs no transaction, which a full Redis 6 would refuse.
     fn send_group(&mut self, keys: &[Bytes], is_before_redis_7: bool) -> Result<usize> {
         let mut bytes = 0;
         for (index, key) in keys.iter().enumerate() {
@@ -260,45 +310,55 @@ impl Server {
                 return Ok(index);
             }
 
-            self.connection.send(&[b"MULTI"])?;
-            if is_before_redis_7 {
-                self.connection.send(&[b"TIME"])?;
-                self.connection.send(&[b"PTTL", key])?;
-            } else {
-                self.connection.send(&[b"PEXPIRETIME", key])?;
-            }
-            // DUMP comes last, because a node refuses the commands that follow a very long reply.
             self.connection.send(&[b"DUMP", key])?;
-            self.connection.send(&[b"EXEC"])?;
+            self.ask_for_expiry(key, is_before_redis_7)?;
         }
         Ok(keys.len())
     }
 
-    /// Reads the replies to the transaction for one key.
-    fn receive_dump(&mut self, is_before_redis_7: bool) -> Result<Option<Content>> {
-        // Skip the replies to MULTI and the queued commands. If one is refused, so is EXEC.
-        let queued_commands = if is_before_redis_7 { 3 } else { 2 };
-        for _ in 0..1 + queued_commands {
-            self.connection.receive()?;
-        }
-
-        let reply = self.connection.receive()?;
-        let (expires_at_ms, payload) = match items(&reply)? {
-            [.., Reply::Null] => return Ok(None),
-            [at, payload] => (optional_number(at)?, payload),
-            [time, ttl, payload] => {
-                let now_ms = time_ms(time)?;
-                (optional_number(ttl)?.map(|ttl| now_ms + ttl), payload)
-            }
-            _ => return Err(Error::from_reply(&reply)),
+    /// Reads the replies for one key of a group.
+    fn receive_dump(&mut self, is_before_redis_7: bool) -> Result<Option<Found>> {
+        let payload = self.connection.receive()?;
+        let expiry = self.receive_expiry(is_before_redis_7)?;
+        let (Expiry::At(expires_at_ms), false) = (expiry, payload == Reply::Null) else {
+            return Ok(None);
         };
 
-        let value = Value::from_payload(&string(payload)?, usize::MAX)?;
-        Ok(Some(Content {
-            value,
-            expires_at_ms,
-            has_field_ttls: false,
-        }))
+        let content = Content::from_payload(&string(&payload)?, usize::MAX)?;
+        Ok(Some((content, expires_at_ms)))
+    }
+
+    fn read_in_pages(&mut self, key: &Bytes, is_before_redis_7: bool) -> Result<Option<Found>> {
+        let content = pages::read(&mut self.connection, key)?;
+        self.ask_for_expiry(key, is_before_redis_7)?;
+        Ok(match self.receive_expiry(is_before_redis_7)? {
+            Expiry::At(expires_at_ms) => content.map(|content| (content, expires_at_ms)),
+            Expiry::NoSuchKey => None,
+        })
+    }
+
+    fn ask_for_expiry(&mut self, key: &[u8], is_before_redis_7: bool) -> Result<()> {
+        if is_before_redis_7 {
+            self.connection.send(&[b"PTTL", key])?;
+            Ok(self.connection.send(&[b"TIME"])?)
+        } else {
+            Ok(self.connection.send(&[b"PEXPIRETIME", key])?)
+        }
+    }
+
+    fn receive_expiry(&mut self, is_before_redis_7: bool) -> Result<Expiry> {
+        const NO_SUCH_KEY: i64 = -2;
+
+        let reply = self.connection.receive()?;
+        let base_ms = if is_before_redis_7 {
+            time_ms(&self.connection.receive()?)?
+        } else {
+            0
+        };
+        if reply == Reply::Integer(NO_SUCH_KEY) {
+            return Ok(Expiry::NoSuchKey);
+        }
+        Ok(Expiry::At(optional_number(&reply)?.map(|ms| base_ms + ms)))
     }
 
     fn call(&mut self, request: &[&[u8]]) -> Result<Reply, Failure> {

@@ -470,7 +470,6 @@ fn invalid_command_line_exits_with_code_2_and_help_with_0() {
     let inside = format!("{}/backup", data.dir);
     let misuses: &[&[&str]] = &[
         &["copy", "--replace", "--from", &data.dir, "--to", &data.dir],
-        &["copy", "--from", &data.dir, "--to=dump.rdb"],
         &["copy", "--from=rediss://127.0.0.1:1", "--to=-"],
         &[
             "copy",
@@ -525,16 +524,15 @@ fn state_of_a_node_is_neither_repaired_nor_restored() {
     }
 }
 
-/// Answers one client like a server that calls `save` for BGSAVE.
-fn serve_bgsave(listener: &TcpListener, save: impl Fn()) {
+/// Answers one client like a server that calls `save` for `SAVE CHECKPOINT`.
+fn serve_checkpoint(listener: &TcpListener, save: impl Fn()) {
     let (socket, _) = listener.accept().unwrap();
     for line in BufReader::new(&socket).lines() {
         let reply = match line.unwrap().as_str() {
-            "BGSAVE" => {
+            "CHECKPOINT" => {
                 save();
-                "+Background saving started\r\n"
+                "+OK\r\n"
             }
-            "INFO" => "$25\r\nrdb_last_bgsave_status:ok\r\n",
             _ => continue,
         };
         (&socket).write_all(reply.as_bytes()).unwrap();
@@ -542,7 +540,7 @@ fn serve_bgsave(listener: &TcpListener, save: impl Fn()) {
 }
 
 #[test]
-fn backup_of_a_running_server_needs_a_new_undamaged_bgsave() {
+fn backup_of_a_running_server_needs_a_new_undamaged_checkpoint() {
     let data = sample_data();
     let engine = LogEngine::open(Path::new(&data.dir), options()).unwrap();
     engine.put(b"latest", b"value").unwrap();
@@ -551,18 +549,18 @@ fn backup_of_a_running_server_needs_a_new_undamaged_bgsave() {
     let saved = Path::new(&data.dir).join("bgsave");
 
     std::thread::spawn(move || {
-        // The first BGSAVE loses a segment, and the second is complete.
-        serve_bgsave(&listener, || {
+        // The first checkpoint loses a segment, and the second is complete.
+        serve_checkpoint(&listener, || {
             engine.checkpoint(&saved).unwrap();
             fs::remove_file(saved.join("0000000001.segment")).unwrap();
         });
-        serve_bgsave(&listener, || engine.checkpoint(&saved).unwrap());
+        serve_checkpoint(&listener, || engine.checkpoint(&saved).unwrap());
         // A server with another data directory creates no backup here.
-        serve_bgsave(&listener, || {});
+        serve_checkpoint(&listener, || {});
     });
 
     let backup = |to| run(&["backup", &data.dir, &data.path(to), "--addr", &addr]);
-    // An unusable target is refused before BGSAVE is sent.
+    // An unusable target is refused before the server is asked.
     fs::create_dir_all(data.path("sunday/other")).unwrap();
     assert!(stderr(&backup("sunday")).contains("not empty"));
     assert!(stderr(&backup("monday")).contains("damaged"));
@@ -585,7 +583,7 @@ fn second_backup_of_a_running_server_says_that_a_backup_is_in_progress() {
     let backup = |to, addr| run(&["backup", &data.dir, &data.path(to), "--addr", addr]);
     std::thread::scope(|scope| {
         let first = scope.spawn(|| backup("first", &addr));
-        serve_bgsave(&listener, || {
+        serve_checkpoint(&listener, || {
             engine.checkpoint(&data.root.join("data/bgsave")).unwrap();
             // The second backup must stop before it connects.
             let second = backup("second", "127.0.0.1:1");

@@ -1,14 +1,16 @@
 //! Tests of `kvs-admin copy` between directories, the Redis port of a node, namespaces of its TiKV
 //! keys, Redis, and RDB files.
 
+use std::io::Write;
 use std::net::{SocketAddr, TcpListener};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
-use commands::keyspace;
+use commands::{keyspace, rdb};
 use resp::Reply;
+use serde_json::json;
 use storage::kvs::{LogEngine, Options};
 use storage::{Batch, Engine, Reader};
 use storage_tikv::TikvEngine;
@@ -33,7 +35,7 @@ pub(crate) fn report(output: &Output) -> serde_json::Value {
 
 /// Starts a node in this process. Returns its runtime, and its addresses for Redis and TiKV
 /// clients.
-fn start_node(dir: &str) -> (tokio::runtime::Runtime, [SocketAddr; 2]) {
+pub(crate) fn start_node(dir: &str) -> (tokio::runtime::Runtime, [SocketAddr; 2]) {
     let [addr, peer_addr] = free_addrs(1)[0];
     let runtime = spawn_node(&format!(
         "--addr={addr} --peer-addr={peer_addr} --data-dir={dir}"
@@ -209,11 +211,17 @@ const LIBRARY: &str = "#!lua name=greetings
 redis.register_function('greet', function(_, args) return 'hello ' .. args[1] end)";
 
 fn start_redis(dir: &Path) -> (Process, u16) {
+    start_redis_with(dir, &[])
+}
+
+fn start_redis_with(dir: &Path, more_options: &[&str]) -> (Process, u16) {
     let port = free_ports(1).start;
     let options = format!("--bind 127.0.0.1 --port {port} --logfile {port}.log --databases 17");
     let mut command = Command::new("redis-server");
     command.current_dir(dir).args(options.split(' '));
-    command.args(["--save", "", "--enable-debug-command", "yes"]);
+    command
+        .args(["--save", "", "--enable-debug-command", "yes"])
+        .args(more_options);
     (Process::start(command).unwrap(), port)
 }
 
@@ -256,6 +264,19 @@ fn all_types_travel_from_redis_and_back() {
     }
 
     assert_eq!(content(last), content(first));
+
+    // A Redis with `appendonly yes` loads an RDB file under the name of its append-only file.
+    std::fs::create_dir(path("back")).unwrap();
+    report(
+        &copy(&redis(addr.port()), &path("back/dump.rdb"))
+            .output()
+            .unwrap(),
+    );
+    std::fs::copy(path("back/dump.rdb"), path("back/appendonly.aof")).unwrap();
+    let (_back, back) = start_redis_with(&dir.path().join("back"), &["--appendonly", "yes"]);
+    ask(back, &["DBSIZE"]);
+    assert_eq!(content(back), content(first));
+
     assert_eq!(
         ask(last, &["FCALL", "greet", "0", "you"]),
         Reply::bulk("hello you")
@@ -330,27 +351,160 @@ fn loss_kinds(report: &serde_json::Value) -> Vec<&str> {
 }
 
 #[test]
-fn snapshot_beside_a_newer_append_only_file_needs_consent() {
+fn snapshot_beside_an_append_only_file_is_dated_by_its_content() {
+    let dated = |seconds| {
+        rdb::Writer::new(Vec::new(), seconds, &[LIBRARY.into()])
+            .unwrap()
+            .finish()
+            .unwrap()
+    };
+    let undated = b"REDIS0009\x00\x01k\x01v\xff\0\0\0\0\0\0\0\0".to_vec();
+
+    // The times of the files are in milliseconds.
+    for (snapshot, snapshot_ms, log, log_ms, needs_consent) in [
+        (dated(100), 100_500, vec![], 100_400, false),
+        (dated(100), 100_500, vec![], 100_600, true),
+        // `cp -r` has given the files new times.
+        (dated(100), 900_001, vec![], 900_000, true),
+        // An archive has given them old ones.
+        (dated(100), 1000, dated(200), 1000, true),
+        (undated, 900_000, vec![], 1000, true),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let path = |name: &str| dir.path().join(name).display().to_string();
+        std::fs::create_dir(path("log")).unwrap();
+        for (name, content, ms) in [
+            ("dump.rdb", &snapshot, snapshot_ms),
+            ("log/my.aof.1.base.rdb", &log, log_ms),
+            ("log/my.aof.manifest", &vec![], 999_000),
+        ] {
+            let mut file = std::fs::File::create(path(name)).unwrap();
+            file.write_all(content).unwrap();
+            file.set_modified(UNIX_EPOCH + Duration::from_millis(ms))
+                .unwrap();
+        }
+
+        for target in ["data", "other/dump.rdb", "pairs.jsonl"] {
+            std::fs::create_dir_all(path("other")).unwrap();
+            let refusal = stderr(&copy(&path("dump.rdb"), &path(target)).output().unwrap());
+            assert_eq!(
+                refusal.contains("append-only file"),
+                needs_consent,
+                "{log_ms}: {refusal}"
+            );
+        }
+    }
+}
+
+#[test]
+fn additions_of_redis_8_12_and_valkey_9_2_are_listed() {
+    let files = Path::new(env!("CARGO_MANIFEST_DIR")).join("../lib/redis/commands/tests/rdb");
+    let path_hash = json!([["unsupported_type", ["\"paths\""]]]);
+    let of_redis = json!([
+        ["member_ttls", ["\"large-set\"", "\"small-set\""]],
+        ["eviction_protection", ["\"blessed\""]],
+        ["idempotency_keys", ["\"deduplicated\""]],
+        ["unsupported_type", ["\"array\"", "\"roaring\""]],
+    ]);
+
+    for (name, keys, expected) in [
+        ("redis-8.12-losses.rdb", 6, &of_redis),
+        ("valkey-9.2-lz4.rdb", 17, &path_hash),
+        ("valkey-9.2-zstd.rdb", 17, &path_hash),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let path = |name: &str| dir.path().join(name).display().to_string();
+        let mut content = std::fs::read(files.join(name)).unwrap();
+        std::fs::write(path("dump.rdb"), &content).unwrap();
+        let mut command = copy(&path("dump.rdb"), &path("data"));
+        assert!(stderr(&command.output().unwrap()).contains("--accept-losses"));
+
+        let copied = report(&command.arg("--accept-losses").output().unwrap());
+        let losses = copied["losses"].as_array().unwrap().iter();
+        let losses = losses.map(|loss| json!([loss["kind"], loss["examples"]]));
+        assert_eq!(&serde_json::Value::from_iter(losses), expected);
+        assert_eq!(copied["keys"], keys);
+
+        // Each of these files ends with a checksum.
+        *content.last_mut().unwrap() ^= 1;
+        std::fs::write(path("dump.rdb"), &content).unwrap();
+        let damaged = copy(&path("dump.rdb"), &path("other"))
+            .arg("--accept-losses")
+            .output();
+        assert!(
+            stderr(&damaged.unwrap())
+                .to_lowercase()
+                .contains("checksum")
+        );
+    }
+}
+
+#[test]
+#[ignore = "needs redis-server"]
+fn replica_without_its_primary_needs_consent() {
+    test_support::require("redis-server");
+    let dir = tempfile::tempdir().unwrap();
+    let (_redis, port) = start_redis(dir.path());
+    ask(port, &["SET", "key", "old"]);
+    ask(
+        port,
+        &["REPLICAOF", "127.0.0.1", &free_ports(1).start.to_string()],
+    );
+
+    for target in ["data", "new.rdb", "new.jsonl"] {
+        let target = dir.path().join(target).display().to_string();
+        let mut command = copy(&format!("redis://127.0.0.1:{port}"), &target);
+        assert!(stderr(&command.output().unwrap()).contains("has lost its primary"));
+        let copied = report(&command.arg("--accept-losses").output().unwrap());
+        assert_eq!(loss_kinds(&copied), ["stale_replica"]);
+    }
+}
+
+#[test]
+fn functions_reach_an_rdb_file_and_are_a_loss_in_json_lines() {
     let dir = tempfile::tempdir().unwrap();
     let path = |name: &str| dir.path().join(name).display().to_string();
-    let files = Path::new(env!("CARGO_MANIFEST_DIR")).join("../lib/redis/commands/tests/rdb");
-    std::fs::copy(files.join("redis-7.0.rdb"), path("dump.rdb")).unwrap();
-    std::fs::create_dir(path("log")).unwrap();
-    let manifest = std::fs::File::create(path("log/my.aof.manifest")).unwrap();
-    let mut command = copy(&path("dump.rdb"), &path("data"));
+    let (runtime, [addr, _]) = start_node(&path("node"));
+    let node = format!("redis://{addr}");
+    let original = report(&copy(&rdb_file(), &node).output().unwrap());
+    ask(addr.port(), &["FUNCTION", "LOAD", LIBRARY]);
 
-    let saved_at = std::fs::metadata(path("dump.rdb"))
-        .unwrap()
-        .modified()
-        .unwrap();
-    manifest
-        .set_modified(saved_at + Duration::from_secs(1))
-        .unwrap();
-    let refusal = stderr(&command.output().unwrap());
-    assert!(refusal.contains("newer append-only file"), "{refusal}");
+    let refusal = stderr(&copy(&node, &path("all.jsonl")).output().unwrap());
+    assert!(refusal.contains("name=greetings"), "{refusal}");
+    assert!(!Path::new(&path("all.jsonl")).exists());
 
-    manifest.set_modified(saved_at).unwrap();
-    assert!(loss_kinds(&report(&command.output().unwrap())).is_empty());
+    report(&copy(&node, &path("all.rdb")).output().unwrap());
+    let again = report(&copy(&path("all.rdb"), &path("data")).output().unwrap());
+    assert_eq!(
+        (&again["ranges"], &again["libraries"]),
+        (&original["ranges"], &json!(1))
+    );
+    runtime.shutdown_background();
+}
+
+#[test]
+pub(crate) fn rdb_file_has_a_repeated_key_once_with_its_last_value() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = |name: &str| dir.path().join(name).display().to_string();
+    let lines = ["a", "b", "c", "b"].map(|value| json!({"key": "k", "value": value}).to_string());
+    std::fs::write(path("pairs.jsonl"), lines.join("\n")).unwrap();
+    report(
+        &copy(&path("pairs.jsonl"), &path("new.rdb"))
+            .output()
+            .unwrap(),
+    );
+
+    let exported = copy(&path("new.rdb"), "-").output().unwrap();
+    assert_eq!(stdout(&exported).trim(), lines[3]);
+}
+
+#[test]
+fn rdb_file_is_not_written_where_redis_would_ignore_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = |name: &str| dir.path().join(name).display().to_string();
+    std::fs::write(path("appendonly.aof"), "*").unwrap();
+    let refusal = stderr(&copy(&rdb_file(), &path("dump.rdb")).output().unwrap());
+    assert!(refusal.contains("would load"), "{refusal}");
 }
 
 #[test]
@@ -383,8 +537,8 @@ fn hash_fields_lose_their_ttls_only_with_consent_and_expired_ones_stay_gone() {
     }
 }
 
-/// Starts a proxy for one connection to `port`, which plays a future Redis: each DUMP in a
-/// transaction returns a payload of the unknown type 99.
+/// Starts a proxy for one connection to `port`, which plays a future Redis: each DUMP of a key
+/// returns a payload of the unknown type 99.
 fn start_future_redis(port: u16) -> SocketAddr {
     const PAYLOAD: &[u8] = b"\x63\x63\x00\x3f\x37\x95\x3e\x56\x15\xa6\xa4";
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -397,8 +551,8 @@ fn start_future_redis(port: u16) -> SocketAddr {
         while let Ok(Some(request)) = client.read_request() {
             let args = Vec::from_iter(request.args.iter().map(AsRef::as_ref));
             let mut reply = server.call(&args).unwrap();
-            if let (b"EXEC", Reply::Array(replies)) = (args[0], &mut reply) {
-                *replies.last_mut().unwrap() = Reply::bulk(PAYLOAD);
+            if args[0] == b"DUMP" && reply != Reply::Null {
+                reply = Reply::bulk(PAYLOAD);
             }
             client.write_reply(&reply).unwrap();
         }
@@ -407,7 +561,7 @@ fn start_future_redis(port: u16) -> SocketAddr {
 }
 
 #[test]
-fn unknown_payloads_are_read_with_ordinary_commands() {
+fn unknown_payloads_are_read_with_consent() {
     let dir = tempfile::tempdir().unwrap();
     let path = |name: &str| dir.path().join(name).display().to_string();
     let (runtime, [addr, _]) = start_node(&path("node"));
@@ -417,8 +571,15 @@ fn unknown_payloads_are_read_with_ordinary_commands() {
             .unwrap(),
     );
 
-    let source = format!("redis://{}", start_future_redis(addr.port()));
-    let copied = report(&copy(&source, &path("target")).output().unwrap());
+    let command = || {
+        copy(
+            &format!("redis://{}", start_future_redis(addr.port())),
+            &path("target"),
+        )
+    };
+    assert!(stderr(&command().output().unwrap()).contains("unknown encoding"));
+    let copied = report(&command().arg("--accept-losses").output().unwrap());
+    assert_eq!(loss_kinds(&copied), ["unknown_encoding"]);
     assert_eq!(copied["ranges"], original["ranges"]);
     runtime.shutdown_background();
 }
@@ -553,7 +714,7 @@ fn damaged_rdb_file_is_refused_before_the_first_write() {
 fn resumed_copy_replaces_partial_keys_and_finds_extra_ones() {
     let dir = tempfile::tempdir().unwrap();
     let (runtime, [addr, _]) = start_node(&dir.path().display().to_string());
-    let marker = serde_json::json!({ "from": rdb_file() }).to_string();
+    let marker = json!({ "from": rdb_file() }).to_string();
     ask(
         addr.port(),
         &["MSET", "keyproof:copy", &marker, "extra", ""],

@@ -6,6 +6,8 @@ mod cli;
 mod cluster;
 mod copy;
 mod frozen;
+mod interrupted;
 mod json_lines;
 mod kubernetes;
+mod moving_in;
 mod support;

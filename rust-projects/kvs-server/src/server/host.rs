@@ -47,6 +47,8 @@ impl ServerHost {
         );
         set("rdb_last_bgsave_status", outcome.to_owned());
         set("rdb_last_save_time", backup.saved_at_s.to_string());
+        let changes = self.engine.applied().saturating_sub(backup.saved_position);
+        set("rdb_changes_since_last_save", changes.to_string());
         set("rdb_saves", backup.count.to_string());
         if let Some(took) = backup.took {
             set("rdb_last_bgsave_time_sec", took.as_secs().to_string());
@@ -78,7 +80,7 @@ impl Host for ServerHost {
 
     fn execute(&self, args: &[Bytes], context: &Context<'_>) -> commands::Result<Reply> {
         if args[0].eq_ignore_ascii_case(b"LASTSAVE") {
-            return Ok(Reply::Integer(self.last_backup_s().cast_signed()));
+            return Ok(Reply::Integer(self.last_save_s().cast_signed()));
         }
         Host::execute(&*self.clients, args, context)
     }
@@ -90,10 +92,10 @@ impl ServerInfo for ServerHost {
     }
 
     fn start_backup(&self) -> Reply {
-        self.backups.start()
+        self.backups.save_in_background()
     }
 
-    fn last_backup_s(&self) -> u64 {
+    fn last_save_s(&self) -> u64 {
         self.backups.status().saved_at_s
     }
 
@@ -129,10 +131,14 @@ impl ServerInfo for ServerHost {
             "never" => "no",
             other => other,
         };
+        // Backup scripts build the path of the RDB file from these two.
+        let dir = &self.config.redis_dir;
+        let dir = dir.canonicalize().unwrap_or_else(|_| dir.clone());
         let mut parameters = self.clients.parameters();
         parameters.extend([
             ("appendfsync", sync.to_owned()),
-            ("dir", self.config.data_dir.display().to_string()),
+            ("dir", dir.display().to_string()),
+            ("dbfilename", self.config.rdb_name.display().to_string()),
         ]);
 
         let limits = super::local::budget(&self.config, self.engine.limits()).limits;

@@ -5,6 +5,7 @@
 //! each connection finishes its current requests. Then the engine commits, syncs and closes.
 
 mod backup;
+mod completeness;
 mod config;
 mod host;
 mod http;
@@ -24,11 +25,12 @@ use std::time::Duration;
 
 use executor::{Readers, RunningScripts};
 use resp_server::http::Monitored;
-use resp_server::{Backend, Client, Clients, RedisFiles, Server};
+use resp_server::{Backend, Client, Clients, Server};
 use storage::EngineKind;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
 
+pub use completeness::IncompleteData;
 pub use config::{Args, Config, ConfigError, StoreTest, Sync};
 pub use redis_config::parse_args;
 
@@ -49,17 +51,9 @@ pub enum ServerError {
         "{} belongs to a node of a cluster: start it with kvs-node, or pass another --data-dir", .0.display()
     )]
     NodeDirectory(PathBuf),
-    /// The store is new, and there is data of Redis that it should get first.
-    #[error(
-        "the server would start empty beside the data of Redis: {files}\nTo start empty, remove these files or pass another --data-dir. To move the data in, stop Redis and run:\n{}",
-        files.copy_commands(data_dir)
-    )]
-    RedisData {
-        /// The files of Redis.
-        files: RedisFiles,
-        /// The data directory.
-        data_dir: PathBuf,
-    },
+    /// The store may lack data.
+    #[error(transparent)]
+    Incomplete(#[from] IncompleteData),
     /// The options or the data directory need a Cargo feature that this build does not have.
     #[error(
         "this kvs-server was built without the engine `{0}`: run `cargo xtask install{option}` in the repository, and use the kvs-server that it installs",

@@ -4,15 +4,12 @@ use std::path::Path;
 use std::sync::Arc;
 
 use commands::clock::CLOCK_KEY;
-use resp_server::RedisFiles;
 use storage::file::RealFs;
 use storage::kvs::{self, LogEngine, Recovery};
 use storage::pool::Reservation;
-use storage::{
-    Checkpoint, Direction, Durability, EngineKind, Error, Identity, KeyRange, SledEngine,
-};
+use storage::{Checkpoint, Durability, EngineKind, Error, Identity, SledEngine};
 
-use super::{Config, ServerError};
+use super::ServerError;
 
 /// An open engine, and the function that returns its statistics, if it has any.
 pub(crate) struct OpenEngine {
@@ -101,24 +98,6 @@ fn open_engine(
             })
         }
         EngineKind::Memory | EngineKind::Tikv => Err(Error::NoDirectory { engine }.into()),
-    }
-}
-
-/// Fails if `engine` was never written, although Redis has left data. Its directory may exist
-/// already, for example after a copy that has failed.
-pub(super) fn refuse_to_hide_redis_data(
-    engine: &dyn Durability,
-    config: &Config,
-) -> Result<(), ServerError> {
-    let mut keys = engine.scan_keys(&KeyRange::all(), Direction::Forward);
-    if engine.applied() > 0 || keys.next().is_some() {
-        return Ok(());
-    }
-
-    let data_dir = config.data_dir.clone();
-    match RedisFiles::find(&data_dir).or_else(|| RedisFiles::find(&config.redis_dir)) {
-        Some(files) => Err(ServerError::RedisData { files, data_dir }),
-        None => Ok(()),
     }
 }
 

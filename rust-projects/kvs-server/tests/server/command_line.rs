@@ -350,17 +350,6 @@ fn new_store_does_not_start_beside_the_data_of_redis() {
 }
 
 #[test]
-fn store_that_was_written_starts_beside_the_data_of_redis() {
-    let (server, dir) = on_disk(&[]);
-    server.call(&["SET", "key", "value"]);
-    server.call(&["FLUSHALL"]);
-    server.kill();
-
-    std::fs::write(dir.path().join("dump.rdb"), "REDIS").unwrap();
-    assert_eq!(start(dir.path(), &[]).keys(), 0);
-}
-
-#[test]
 fn server_starts_with_the_arguments_of_redis_server() {
     let dir = tempfile::tempdir().unwrap();
     let write = |name, text| std::fs::write(dir.path().join(name), text).unwrap();

@@ -16,6 +16,7 @@ mod memory;
 mod monitoring;
 mod operation;
 mod programs;
+mod save;
 mod scripts;
 mod session;
 mod tour;

@@ -8,6 +8,8 @@ use replica::{OpenError, StateMachineError};
 
 use super::engines::StateError;
 
+use resp_server::redis_files::RedisFiles;
+
 /// The reason why a data directory cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum DataDirError {
@@ -36,9 +38,14 @@ pub enum DataDirError {
     /// The directory is new, and has the data of Redis.
     #[error(
         "the cluster would start empty beside the data of Redis: {0}\nStart it with another --data-dir. To move the data in, then stop Redis and run:\n{commands}",
-        commands = .0.copy_commands("redis://NODE_HOST:PORT")
+        commands = .0.commands(|file| format!("kvs-admin copy --from {file} --to redis://NODE_HOST:PORT"))
     )]
-    RedisData(resp_server::RedisFiles),
+    RedisData(RedisFiles),
+    /// Files of Redis have appeared or changed in the directory of a member.
+    #[error(
+        "a node does not load files of Redis, and these have appeared or changed in its directory: {0}\nMove them to another directory. To replace the cluster's data by theirs, then start the node, send FLUSHALL, and run `kvs-admin copy --from FILE --to redis://NODE_HOST:PORT`"
+    )]
+    UnknownRedisFiles(RedisFiles),
     /// The directory has a format that this version cannot read.
     #[error(
         "{} was written by an older kvs-node, and was not changed. Start the old cluster with the old program, and a new cluster with empty directories; then run `kvs-admin copy --from redis://OLD_HOST:PORT --to redis://NEW_HOST:PORT`. This copies only the keys of Redis clients",

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use raft::NodeId;
-use resp_server::RedisFiles;
+use resp_server::redis_files::{KnownFiles, RedisFiles};
 use storage::file::{FileSystem, RealFs};
 
 use super::error::DataDirError;
@@ -66,7 +66,7 @@ impl Claim {
     /// The directory is in use, or belongs to another node, cluster or program; I/O errors.
     pub(crate) fn new(config: &Config) -> Result<(Self, Identity), DataDirError> {
         let dir = &config.data_dir;
-        let files = [FILE, "LOCK"].map(|name| dir.join(name));
+        let files = [FILE, KnownFiles::FILE_NAME, "LOCK"].map(|name| dir.join(name));
         let paths = files.into_iter().chain(dir.ancestors().map(Path::to_owned));
         let created = paths
             .filter(|path| matches!(path.try_exists(), Ok(false)))
@@ -93,12 +93,13 @@ impl Identity {
     /// The directory belongs to another node, cluster or program; I/O errors.
     fn claim(config: &Config) -> Result<Self, DataDirError> {
         let dir = &config.data_dir;
+        let redis_files = RedisFiles::find(&[dir]);
         let Some(found) = Self::read(dir)? else {
             if storage::Identity::read(&RealFs, dir)?.is_some() {
                 return Err(DataDirError::ServerData(dir.clone()));
             }
-            if let Some(files) = RedisFiles::find(dir).filter(|_| config.join.is_none()) {
-                return Err(DataDirError::RedisData(files));
+            if !redis_files.is_empty() && config.join.is_none() {
+                return Err(DataDirError::RedisData(redis_files));
             }
             storage::file::refuse_partial_copy(&RealFs, dir)?;
             // The identity is written before the log is created. So if there is a log, the identity
@@ -109,6 +110,7 @@ impl Identity {
 
             let name = config.cluster.as_deref().unwrap_or(DEFAULT_CLUSTER);
             let new = Self::new(name, config.id)?;
+            KnownFiles::read_or_adopt(dir, &redis_files)?;
             new.write(dir)?;
             return Ok(new);
         };
@@ -128,6 +130,12 @@ impl Identity {
                 dir: dir.clone(),
                 name: found.name,
             });
+        }
+
+        let known = KnownFiles::read_or_adopt(dir, &redis_files)?;
+        let unknown = known.unknown(redis_files, Path::new("dump.rdb"));
+        if !unknown.is_empty() {
+            return Err(DataDirError::UnknownRedisFiles(unknown));
         }
         Ok(found)
     }

@@ -20,7 +20,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 pub use no_wait::without_waiting;
-pub use partial_dir::{PartialDir, partial_path, refuse_partial_copy};
+pub use partial_dir::{PartialDir, partial_path, refuse_partial_copy, unused_path};
 pub use real::RealFs;
 pub use scratch::ScratchFs;
 

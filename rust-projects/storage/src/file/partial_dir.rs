@@ -31,6 +31,18 @@ pub fn partial_path(target: &Path) -> PathBuf {
     target.with_file_name(name)
 }
 
+/// Returns the first of `path`, `path-2`, `path-3` and so on that does not exist.
+pub fn unused_path(path: &Path) -> PathBuf {
+    let numbered = (2_u64..).map(|number| {
+        let mut name = path.as_os_str().to_owned();
+        name.push(format!("-{number}"));
+        PathBuf::from(name)
+    });
+    let mut candidates = std::iter::once(path.to_owned()).chain(numbered);
+    let unused = candidates.find(|path| path.symlink_metadata().is_err());
+    unused.expect("the numbers do not end")
+}
+
 /// A temporary directory for the files of a target directory. Dropping it removes the temporary
 /// directory.
 ///

@@ -218,6 +218,12 @@ impl Reader for View {
         }))
     }
 
+    fn scan_all(&self, range: &KeyRange) -> Entries<'_> {
+        let pin = self.pin();
+        let scan = self.shared.scan(range, Direction::Forward, pin.seq);
+        Box::new(FullScan::new(scan, pin))
+    }
+
     fn scan_keys(&self, range: &KeyRange, direction: Direction) -> Keys<'_> {
         let pin = self.pin();
         let scan = self.shared.scan(range, direction, pin.seq);

@@ -297,7 +297,10 @@ fn fill(client: &mut Connection) {
 }
 
 /// Adds keys until the server rejects one. Long keys do that with few requests.
-fn fill_with_long_keys(client: &mut Connection) {
+///
+/// # Panics
+/// Panics if the server rejects a key for another reason than its memory.
+pub fn fill_with_long_keys(client: &mut Connection) {
     let padding = "x".repeat(4000);
     for first in (0..).step_by(50) {
         let pairs =

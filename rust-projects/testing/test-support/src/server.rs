@@ -29,7 +29,16 @@ impl Server {
     }
 
     /// Starts a server, and repeatedly passes its log to `watch` until it listens.
-    pub fn start_watched(mut command: Command, mut watch: impl FnMut(&str)) -> Self {
+    pub fn start_watched(command: Command, watch: impl FnMut(&str)) -> Self {
+        Self::try_start(command, watch)
+            .unwrap_or_else(|log| panic!("the server did not start: {log}"))
+    }
+
+    /// Works like [`Server::start_watched`].
+    ///
+    /// # Errors
+    /// The log of a server that has ended instead.
+    pub fn try_start(mut command: Command, mut watch: impl FnMut(&str)) -> Result<Self, String> {
         let log = NamedTempFile::new().expect("a temporary file can be created");
         command
             .args(["--addr", "127.0.0.1:0"])
@@ -42,22 +51,24 @@ impl Server {
         let first_line = until("the server listens", || {
             let status = process.ended();
             let text = std::fs::read_to_string(&log).ok()?;
-            assert_eq!(status, None, "the server did not start: {text}");
+            if status.is_some() {
+                return Some(Err(text));
+            }
             watch(&text);
 
             let (complete, _) = text.rsplit_once('\n')?;
             let line = complete.lines().find(|line| line.contains("listening"))?;
-            Some(line.to_owned())
-        });
+            Some(Ok(line.to_owned()))
+        })?;
 
         let mut words = first_line.split_whitespace();
         let addr = words.find_map(|word| word.strip_prefix("addr=")?.parse().ok());
-        Self {
+        Ok(Self {
             process,
             addr: addr.expect("the line contains the server's address"),
             first_line,
             log,
-        }
+        })
     }
 
     /// Returns all that the server has logged.

@@ -310,8 +310,13 @@ impl Backend for LocalBackend {
 
     async fn prepare(&mut self, command: &Command<'_>, _: &Session) -> Option<Reply> {
         let host = &self.store.host;
-        if command.name() != "WAITAOF" || host.engine.sync_policy() == SyncPolicy::Always {
-            return None;
+        match (command.name(), &command.args()[1..]) {
+            ("SAVE", []) => return Some(host.backups.save().await),
+            ("SAVE", [option]) if option.eq_ignore_ascii_case(b"CHECKPOINT") => {
+                return Some(host.backups.save_checkpoint().await);
+            }
+            ("WAITAOF", _) if host.engine.sync_policy() != SyncPolicy::Always => {}
+            _ => return None,
         }
 
         let committer = Arc::clone(&host.committer);

@@ -44,7 +44,7 @@ pub(super) use committer::Committer;
 use super::backup::Backups;
 use super::host::ServerHost;
 use super::open::{self, OpenEngine};
-use super::{Config, Data, ServerError};
+use super::{Config, Data, ServerError, completeness};
 use backend::LocalBackend;
 use clock::ClockUpdater;
 use locked_store::{LockedStore, Reads, State};
@@ -86,16 +86,19 @@ impl Data for Store {
     fn open(config: &Config, clients: &Arc<Clients>) -> Result<Arc<Self>, ServerError> {
         let memory = config.clients.memory_budget();
         let options = memory.engine_options(clients.settings().memory(), config.cache_mib);
+        completeness::refuse_unfinished_copy(config)?;
         let opened = open::open(
             config.engine,
             &config.data_dir,
             options.with_sync(config.sync),
-        )?;
-        open::refuse_to_hide_redis_data(&*opened.engine, config)?;
+        )
+        .map_err(|error| completeness::offer_last_save(error, config))?;
+        completeness::check_redis_files(&*opened.engine, config)?;
+
         if config.sync != SyncPolicy::Always {
             let policy = super::config::sync_name(config.sync);
             tracing::warn!(
-                "with `--sync {policy}` (`appendfsync` in Redis), a power cut can lose the latest acknowledged writes: remove the setting to keep them all"
+                "with `--sync {policy}`, a power cut can lose the latest acknowledged writes: remove the option to keep them all"
             );
         }
         Self::new(opened, config, clients)
@@ -166,7 +169,12 @@ impl Store {
             has_snapshots: engine.latest_snapshot().is_some(),
             pool: ReaderPool::new(&running_scripts),
             host: Arc::new(ServerHost {
-                backups: Backups::new(opened.checkpoint, &config.data_dir),
+                backups: Backups::new(
+                    Arc::clone(&engine),
+                    opened.checkpoint,
+                    Arc::clone(&time.clock),
+                    config,
+                ),
                 clock: Arc::clone(&time.clock),
                 config: config.clone(),
                 clients: Arc::clone(clients),

@@ -1,5 +1,8 @@
 //! Failures that prevent the execution of a command, such as damaged data.
 
+use std::io;
+use std::sync::Arc;
+
 use resp::Reply;
 
 /// The result of executing a command.
@@ -36,6 +39,9 @@ pub enum Error {
     /// The engine failed to read.
     #[error(transparent)]
     Storage(#[from] storage::Error),
+    /// An RDB file cannot be written.
+    #[error(transparent)]
+    Output(Arc<io::Error>),
     /// The record of a user cannot be parsed.
     #[error(
         "the record of a user has an unknown format: use the version that wrote it, or ACL DELUSER"
@@ -115,6 +121,12 @@ pub enum Error {
         /// Length of the entry's key in bytes.
         len: usize,
     },
+}
+
+impl From<io::Error> for Error {
+    fn from(error: io::Error) -> Self {
+        Self::Output(Arc::new(error))
+    }
 }
 
 impl Error {

@@ -41,6 +41,7 @@
 
 mod context;
 mod error;
+mod export;
 mod families;
 pub mod glob;
 mod hash;
@@ -63,7 +64,7 @@ pub use context::{Context, ScriptLimits, Scripts, eviction, lookups, messages};
 pub use error::{
     Error, NOT_AN_INTEGER, OUT_OF_MEMORY, Result, SMALLER_STEPS, SYNTAX, is_too_large,
 };
-pub use families::serialised::{Pair, stored_pairs};
+pub use export::{Pair, save_keys, stored_pairs};
 pub use families::stored_settings;
 pub use keyspace::Database;
 pub use number::parse_i64;

@@ -74,6 +74,7 @@ mod state;
 mod stats;
 #[cfg(test)]
 mod tests;
+pub mod unfinished_copy;
 
 use std::str::FromStr;
 
@@ -89,9 +90,8 @@ pub use runtime::log::LogThread;
 pub use runtime::memory_budget::{Deployment, MemoryBudget};
 pub use runtime::open_files::{OpenFileLimitError, raise_open_file_limit};
 pub use runtime::process::{ignore_hangup, stop_signal};
-pub use runtime::redis_files::RedisFiles;
 pub use runtime::reloading::Reloading;
-pub use runtime::{connect, http, prometheus, tls};
+pub use runtime::{connect, http, prometheus, redis_files, tls};
 pub use server::{Server, StartError};
 pub use session::{Endpoint, ServerInfo, Topology};
 pub use settings::Settings;

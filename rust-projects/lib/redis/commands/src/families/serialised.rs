@@ -1,22 +1,21 @@
-//! Whole values of any type: DUMP, RESTORE, and the export of all keys.
+//! Whole values of any type: DUMP and RESTORE.
 
 use bytes::Bytes;
 use resp::Reply;
-use storage::{Batch, Direction, KeyRange, Op, Overlay, Reader};
+use storage::Batch;
 
-use crate::clock::StoreTime;
 use crate::context::TimeBase;
 use crate::context::events::Class;
 use crate::context::key_entry::KeyEntry;
 use crate::error::{CommandResult, SYNTAX, Stop, refuse};
-use crate::keyspace::{Kind, Metadata};
+use crate::export::{rdb_type, write_value};
+use crate::keyspace::Kind;
 use crate::parse::arguments::integer;
 use crate::parse::options::upper;
+use crate::rdb::output::seal_payload;
 use crate::rdb::{self, Value};
-use crate::types::{
-    Collection, Cut, End, Group, Id, List, PendingEntry, SortedSet, Stream, Table, decode_score,
-};
-use crate::{Context, Database, Error, LocalState, Result};
+use crate::types::{Collection, End, Group, Id, List, PendingEntry, SortedSet, Stream, Table};
+use crate::{Context, Error, Result};
 
 /// `DUMP key`: returns the value in the format of Redis.
 pub(crate) fn dump(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> CommandResult {
@@ -34,30 +33,9 @@ pub(crate) fn dump(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Comm
         ))));
     }
 
-    // A `Value` would sort the members by their names, which a payload does not need.
-    let open = |kind| Collection::open(context, &args[1], kind);
-    Ok(Reply::bulk(
-        match metadata.collection().map(|descriptor| descriptor.kind) {
-            Some(Kind::Hash) => {
-                let fields: Vec<_> = load_table(open(Kind::Hash)?, |field| field)?;
-                Value::hash_payload(fields.iter().map(|(name, value)| (name, value)))
-            }
-            Some(Kind::Set) => {
-                let members: Vec<_> = load_table(open(Kind::Set)?, |(member, _)| member)?;
-                Value::set_payload(members.iter())
-            }
-            Some(Kind::SortedSet) => {
-                let set = SortedSet::new(open(Kind::SortedSet)?);
-                let entries: Vec<_> =
-                    Result::from_iter(set.between(Cut::FIRST..Cut::LAST, Direction::Forward))?;
-                if entries.len() as u64 != set.len() {
-                    return Err(set.into_collection().damaged().into());
-                }
-                Value::sorted_set_payload(entries.iter().map(|entry| (&entry.member, &entry.score)))
-            }
-            _ => load(context, &args[1], metadata)?.to_payload(),
-        },
-    ))
+    let mut body = vec![rdb_type(&metadata)];
+    write_value(context, &args[1], metadata, &mut body)?;
+    Ok(Reply::bulk(seal_payload(body)))
 }
 
 /// `RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds | FREQ count]`: stores a result of
@@ -134,97 +112,6 @@ fn decode(payload: &[u8], max_bytes: usize) -> CommandResult<Value> {
     })
 }
 
-/// A key, its value and its expiry.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Pair {
-    /// The database of the key.
-    pub database: Database,
-    /// The name of the key.
-    pub key: Bytes,
-    /// The whole value.
-    pub value: Value,
-    /// Expiry time in milliseconds since 1970; `None` if the key does not expire.
-    pub expires_at_ms: Option<u64>,
-}
-
-/// Returns the keys of all databases that have not expired at `now`, in sorted order.
-pub fn stored_pairs(reader: &dyn Reader, now: StoreTime) -> impl Iterator<Item = Result<Pair>> {
-    let local = LocalState::default();
-    let read = move |database, (engine_key, value): (Bytes, Bytes)| {
-        // With the metadata in the overlay, a small value needs no further read.
-        let mut overlay = Overlay::new(reader);
-        let key = engine_key.slice(1..);
-        overlay.apply(&[Op::Put {
-            key: engine_key,
-            value,
-        }]);
-
-        let context = Context {
-            now,
-            database,
-            ..Context::unlimited(&overlay, &local)
-        };
-
-        let Some(metadata) = context.get(&key)? else {
-            return Ok(None);
-        };
-        Ok(Some(Pair {
-            database,
-            expires_at_ms: metadata.expires_at_ms.map(|at| now.expiry_unix_ms(at)),
-            value: load(&context, &key, metadata)?,
-            key,
-        }))
-    };
-
-    let records = Database::all().flat_map(move |database| {
-        let range = KeyRange::prefix(&database.value_key(b""));
-        std::iter::repeat(database).zip(reader.scan(&range, Direction::Forward))
-    });
-    let pairs = records.map(move |(database, record)| read(database, record?));
-    pairs.filter_map(Result::transpose)
-}
-
-/// Reads the whole value of `key`, which has this metadata.
-fn load(context: &Context<'_>, key: &[u8], metadata: Metadata) -> Result<Value> {
-    let Some(kind) = metadata.collection().map(|descriptor| descriptor.kind) else {
-        return metadata
-            .into_payload(context.reader, key)
-            .map(Value::String);
-    };
-
-    let collection = Collection::open(context, key, kind).map_err(|stop| match stop {
-        Stop::Fail(error) => error,
-        Stop::Refuse(_) => unreachable!("the metadata has this kind"),
-    })?;
-
-    Ok(match kind {
-        Kind::List => {
-            let list = List::new(collection);
-            Value::List(Result::from_iter(
-                list.range(0..list.len(), Direction::Forward),
-            )?)
-        }
-        Kind::Hash => Value::Hash(load_table(collection, |field| field)?),
-        Kind::Set => Value::Set(load_table(collection, |(member, _)| member)?),
-        Kind::SortedSet => Value::SortedSet(load_table(collection, |(member, score)| {
-            (member, decode_score(&score))
-        })?),
-        Kind::Stream => Value::Stream(Box::new(load_stream(&Stream::new(collection))?)),
-    })
-}
-
-fn load_table<T, All: FromIterator<T>>(
-    collection: Collection<'_>,
-    convert: impl Fn((Bytes, Bytes)) -> T,
-) -> Result<All> {
-    let table = Table::new(collection);
-    let elements: Vec<_> = table.fields()?.collect::<Result<_>>()?;
-    if elements.len() as u64 != table.len() {
-        return Err(table.collection.damaged());
-    }
-    Ok(elements.into_iter().map(convert).collect())
-}
-
 /// Replaces the value and the expiry of `key`.
 fn store(
     context: &Context<'_>,
@@ -269,46 +156,6 @@ fn store(
 
     collection.expire_at(expires_at_ms);
     collection.save(batch, &[])
-}
-
-fn load_stream(stream: &Stream<'_>) -> Result<rdb::Stream> {
-    let convert = |id: Id| rdb::StreamId {
-        ms: id.ms(),
-        seq: id.seq(),
-    };
-    let mut content = rdb::Stream {
-        last_id: convert(stream.last_id()),
-        max_deleted_id: convert(stream.max_deleted_id()?),
-        entries_added: stream.entries_added(),
-        ..rdb::Stream::default()
-    };
-
-    for entry in stream.entries(Id::ALL, Direction::Forward) {
-        let (id, fields) = entry?;
-        content.entries.insert(convert(id), fields);
-    }
-    if content.entries.len() as u64 != stream.len() {
-        return Err(stream.collection.damaged());
-    }
-
-    for group in stream.groups()? {
-        let copy = content.groups.entry(group.name.clone()).or_default();
-        copy.last_id = convert(group.last_id);
-        copy.entries_read = group.entries_read;
-        for consumer in stream.consumers(&group)? {
-            copy.consumers.insert(consumer.name, consumer.seen_ms);
-        }
-        for pending in stream.pending(&group, None, Id::ALL) {
-            let pending = pending?;
-            let delivery = rdb::PendingEntry {
-                consumer: pending.consumer,
-                delivered_ms: pending.delivered_ms,
-                deliveries: pending.deliveries,
-            };
-            copy.pending.insert(convert(pending.id), delivery);
-        }
-    }
-    Ok(content)
 }
 
 fn fill_stream(stream: &mut Stream<'_>, content: &rdb::Stream) -> Result<()> {

@@ -347,6 +347,14 @@ impl Metadata {
         }
     }
 
+    /// Returns false if a chunk of the string is lost. Reads only their keys and lengths.
+    pub(crate) fn has_all_chunks(&self, reader: &dyn Reader) -> Result<bool> {
+        match &self.content {
+            Content::Chunks(chunks) => Ok(chunks.violation(reader)?.is_none()),
+            _ => Ok(true),
+        }
+    }
+
     /// Removes all records of `key`, which has this metadata.
     pub(crate) fn remove(
         &self,

@@ -13,10 +13,12 @@ use std::io::{self, Read};
 
 use bytes::Bytes;
 
-use super::{CRC, Error, Result, ensure};
+use super::{Attributes, CRC, Error, Result, ensure};
 
 /// Memory that a string of a value takes in addition to its bytes.
 const STRING_OVERHEAD_BYTES: usize = size_of::<Bytes>();
+/// Memory that a string gets before its bytes have been read.
+const FIRST_READ_BYTES: u64 = 16 << 10;
 
 /// Reads numbers of a fixed size.
 pub(super) trait Numbers: Read {
@@ -47,25 +49,39 @@ pub(super) fn split<'a>(input: &mut &'a [u8], len: usize) -> Result<&'a [u8]> {
     start.ok_or(Error::Damaged("a length is too large"))
 }
 
-/// Verifies the checksum of `payload`, and returns the bytes before its version.
-pub(super) fn payload_body(payload: &[u8]) -> Result<&[u8]> {
+pub(super) fn digits(integer: i64) -> Vec<u8> {
+    itoa::Buffer::new().format(integer).into()
+}
+
+/// Verifies the checksum of `payload`, and returns the bytes before its version, and that version.
+pub(super) fn payload_body(payload: &[u8]) -> Result<(&[u8], u16)> {
     let (checked, sum) = payload.split_last_chunk().ok_or(Error::Checksum)?;
     if CRC.checksum(checked) != u64::from_le_bytes(*sum) {
         return Err(Error::Checksum);
     }
 
-    let (body, _version) = checked.split_last_chunk::<2>().ok_or(Error::Checksum)?;
-    Ok(body)
+    let (body, version) = checked.split_last_chunk().ok_or(Error::Checksum)?;
+    Ok((body, u16::from_le_bytes(*version)))
 }
 
 /// The bytes of a payload or a file.
 pub(super) struct Input<'a> {
     pub(super) bytes: &'a mut dyn Read,
     /// Memory that the value may still take, in bytes. A short input can hold a large value.
-    pub(super) free_bytes: usize,
+    free_bytes: usize,
+    /// The attributes of the key that were skipped so far.
+    pub(super) attributes: Attributes,
 }
 
-impl Input<'_> {
+impl<'a> Input<'a> {
+    pub(super) fn new(bytes: &'a mut dyn Read, max_bytes: usize) -> Self {
+        Self {
+            bytes,
+            free_bytes: max_bytes,
+            attributes: Attributes::default(),
+        }
+    }
+
     /// Counts the memory for a string of `len` bytes.
     pub(super) fn charge(&mut self, len: usize) -> Result<()> {
         let cost = len.saturating_add(STRING_OVERHEAD_BYTES);
@@ -90,7 +106,7 @@ impl Input<'_> {
 
     pub(super) fn string(&mut self) -> Result<Bytes> {
         let string = match self.bytes.byte()? {
-            first @ 0xc0..=0xc2 => self.bytes.signed(1 << (first & 3))?.to_string().into(),
+            first @ 0xc0..=0xc2 => digits(self.bytes.signed(1 << (first & 3))?),
             0xc3 => {
                 let len = self.length()?;
                 let original_len = self.length()?;
@@ -111,8 +127,11 @@ impl Input<'_> {
 
     fn read_bytes(&mut self, len: u64) -> Result<Vec<u8>> {
         // The buffer grows as the bytes arrive.
-        let mut bytes = Vec::with_capacity(len.min(1 << 10) as usize);
-        if (&mut *self.bytes).take(len).read_to_end(&mut bytes)? as u64 != len {
+        let mut bytes = vec![0; len.min(FIRST_READ_BYTES) as usize];
+        self.bytes.read_exact(&mut bytes)?;
+        if let rest @ 1.. = len - bytes.len() as u64
+            && (&mut *self.bytes).take(rest).read_to_end(&mut bytes)? as u64 != rest
+        {
             return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
         }
         Ok(bytes)
@@ -123,7 +142,7 @@ impl Input<'_> {
 /// Otherwise they are the length of a repetition, and the other bits begin its distance.
 fn decompress(mut input: &[u8], len: usize) -> Result<Vec<u8>> {
     const DAMAGE: &str = "a compressed string is invalid";
-    let mut output = Vec::new();
+    let mut output = Vec::with_capacity(len.min(FIRST_READ_BYTES as usize));
     while !input.is_empty() && output.len() <= len {
         let control = usize::from(input.byte()?);
         let repeated = match control >> 5 {
@@ -138,9 +157,11 @@ fn decompress(mut input: &[u8], len: usize) -> Result<Vec<u8>> {
 
         let distance = ((control & 0x1f) << 8) + usize::from(input.byte()?) + 1;
         ensure(distance <= output.len(), DAMAGE)?;
-        // A repetition can overlap its own result.
-        for _ in 0..repeated {
-            output.push(output[output.len() - distance]);
+        // A repetition can overlap its own result, which then has the period `distance`.
+        let (start, end) = (output.len() - distance, output.len() + repeated);
+        while output.len() < end {
+            let available = output.len() - start;
+            output.extend_from_within(start..start + available.min(end - output.len()));
         }
     }
 

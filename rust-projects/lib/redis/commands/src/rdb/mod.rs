@@ -4,7 +4,8 @@
 //!
 //! A [`Value`] is the content of one key, of any type. [`Value::to_payload`] and
 //! [`Value::from_payload`] convert it to and from the *payload* of DUMP and RESTORE. [`File`] reads
-//! the keys of a `dump.rdb`. Stored functions have [a payload](libraries_to_payload) of their own.
+//! the keys of a `dump.rdb`, and [`Writer`] writes one. Stored functions have
+//! [a payload](libraries_to_payload) of their own.
 //!
 //! ```text
 //!   payload   type: u8, value, version: u16, CRC-64
@@ -13,28 +14,32 @@
 //!
 //! # What it guarantees
 //!
-//! It reads the encodings of Redis 5 to 8.8 and of Valkey, and writes encodings that Redis 7.0
-//! reads. Damaged input gives an [`Error`], never a panic. No length in the input allocates memory
-//! before its bytes have been read.
+//! It reads the encodings of Redis 5 to 8.12 and of Valkey up to 9.2, and writes encodings that
+//! Redis 7.0 reads. Damaged input gives an [`Error`], never a panic. No length in the input
+//! allocates more than 16 KiB before its bytes have been read.
 //!
 //! # Limits
 //!
-//! A payload is refused if it has the value of a module, or a hash whose fields have expiry times.
-//! A [`File`] reports these instead. A value is always in memory as a whole.
+//! A [`Value`] has neither the types that keyproof lacks, nor fields or members with expiry times.
+//! A [`Content`] reports these. A value that is read is always in memory as a whole.
 
-mod expiring_hash;
+mod content;
 mod file;
 mod input;
 mod libraries;
-mod output;
+pub(crate) mod output;
 mod packed;
 mod stream;
-mod value;
+pub(crate) mod stream_output;
+pub(crate) mod value;
+mod writer;
 
-pub use file::{File, ModuleData, Record};
+pub use content::{Attributes, Content};
+pub use file::{File, Header, Record};
 pub use libraries::{libraries_from_payload, libraries_to_payload};
 pub use stream::{Group, PendingEntry, Stream, StreamId};
 pub use value::Value;
+pub use writer::Writer;
 
 static CRC: crc::Crc<u64, crc::Table<16>> =
     crc::Crc::<u64, crc::Table<16>>::new(&crc::CRC_64_REDIS);
@@ -58,7 +63,7 @@ pub enum Error {
     Unsupported(&'static str),
     /// The input has a type that this version does not know.
     #[error(
-        "type {0} is unknown: the formats of Redis 5 to 8.8 and of Valkey are supported, except arrays; for a later version, copy from the running server"
+        "type {0} is unknown: the formats of Redis 5 to 8.12 and of Valkey up to 9.2 are supported; for a later version, copy from the running server"
     )]
     UnknownType(u8),
     /// The value needs more memory than the caller allows.

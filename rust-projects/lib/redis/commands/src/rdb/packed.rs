@@ -7,9 +7,12 @@
 //!   listpack   size: u32, count: u16, (item, size of item) ..., 0xff
 //! ```
 
-use bytes::{BufMut, Bytes};
+use std::io::{self, Write};
 
-use super::input::{Input, Numbers, split};
+use bytes::Bytes;
+
+use super::input::{self, Input, Numbers, split};
+use super::output::Output;
 use super::{Error, Result, ensure};
 
 const END: u8 = 0xff;
@@ -76,7 +79,7 @@ impl Input<'_> {
 }
 
 fn digits(integer: i64) -> Bytes {
-    integer.to_string().into()
+    input::digits(integer).into()
 }
 
 fn string(rest: &mut &[u8], len: impl Into<u32>) -> Result<Bytes> {
@@ -144,51 +147,49 @@ fn listpack_item(rest: &mut &[u8]) -> Result<Bytes> {
     Ok(item)
 }
 
-/// A listpack that is being written. [`listpack_item`] lists the forms of its items.
-#[derive(Default)]
-pub(super) struct Listpack {
-    items: Vec<u8>,
-    count: u16,
+/// An item of a listpack that is being written. [`listpack_item`] lists its forms.
+#[derive(Clone, Copy)]
+pub(super) enum Item<'a> {
+    Integer(u64),
+    String(&'a [u8]),
 }
 
-impl Listpack {
-    pub(super) fn integer(&mut self, integer: u64) {
-        match integer {
-            0..0x80 => self.item(&[integer as u8], &[]),
-            _ => self.item(&[0xf4], &integer.to_le_bytes()),
-        }
-    }
-
-    pub(super) fn string(&mut self, string: &[u8]) {
-        let [a, b, c, d] = (string.len() as u32).to_le_bytes();
-        match string.len() {
-            0..0x40 => self.item(&[0x80 | a], string),
-            _ => self.item(&[0xf0, a, b, c, d], string),
-        }
-    }
-
-    fn item(&mut self, head: &[u8], body: &[u8]) {
-        self.items.extend_from_slice(head);
-        self.items.extend_from_slice(body);
+impl Item<'_> {
+    /// Passes the encoded item to `take`, in three parts.
+    fn encode<T>(self, take: impl FnOnce([&[u8]; 3]) -> T) -> T {
+        let (head, body): (&[u8], &[u8]) = match self {
+            Self::Integer(integer @ 0..0x80) => (&[integer as u8], &[]),
+            Self::Integer(integer) => (&[0xf4], &integer.to_le_bytes()),
+            Self::String(string) if string.len() < 0x40 => (&[0x80 | string.len() as u8], string),
+            Self::String(string) => {
+                let [a, b, c, d] = (string.len() as u32).to_le_bytes();
+                (&[0xf0, a, b, c, d], string)
+            }
+        };
 
         let size = head.len() + body.len();
         // Redis expects a leading zero byte if all of 14, 21 or 28 bits are set.
-        let last = (size + usize::from(size > 0x7f)).ilog2() / 7;
-        for group in (0..=last).rev() {
+        let last = (size + usize::from(size > 0x7f)).ilog2() as usize / 7;
+        let mut tail = [0; 5];
+        for (byte, group) in tail.iter_mut().zip((0..=last).rev()) {
             let follows_another = if group < last { 0x80 } else { 0 };
-            self.items
-                .push((size >> (7 * group)) as u8 & 0x7f | follows_another);
+            *byte = (size >> (7 * group)) as u8 & 0x7f | follows_another;
         }
-        self.count = self.count.saturating_add(1);
+        take([head, body, &tail[..=last]])
     }
+}
 
-    pub(super) fn finish(self) -> Vec<u8> {
-        let size = self.items.len() + LISTPACK_OVERHEAD_BYTES;
-        let mut packed = Vec::with_capacity(size);
-        packed.put_u32_le(size as u32);
-        packed.put_u16_le(self.count);
-        packed.extend(self.items);
-        packed.push(END);
-        packed
+/// Writes a string that is the listpack of `items`.
+pub(super) fn write_listpack(items: &[Item<'_>], out: &mut impl Write) -> io::Result<()> {
+    let len = |item: &Item<'_>| item.encode(|parts| parts.map(<[u8]>::len).iter().sum::<usize>());
+    let size = LISTPACK_OVERHEAD_BYTES + items.iter().map(len).sum::<usize>();
+    let count = u16::try_from(items.len()).unwrap_or(u16::MAX);
+
+    out.length(size as u64)?;
+    out.write_all(&(size as u32).to_le_bytes())?;
+    out.write_all(&count.to_le_bytes())?;
+    for item in items {
+        item.encode(|parts| parts.iter().try_for_each(|part| out.write_all(part)))?;
     }
+    out.byte(END)
 }

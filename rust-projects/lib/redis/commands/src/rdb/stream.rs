@@ -16,19 +16,14 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use bytes::{BufMut, Bytes};
+use bytes::Bytes;
 
 use super::input::{Input, Numbers};
-use super::output::Output;
-use super::packed::Listpack;
 use super::{Error, Result, ensure};
 
 const FLAG_DELETED: u64 = 1;
 /// Flag of an entry that has the common fields of its node, and lists only their values.
 const FLAG_COMMON_FIELDS: u64 = 2;
-/// Number of entries, and their size in bytes, after which a new node begins.
-const NODE_ENTRIES: usize = 100;
-const NODE_BYTES: usize = 4 << 10;
 
 const INVALID_NODE: &str = "the entries of a stream are invalid";
 const INVALID_GROUP: &str = "a consumer group is invalid";
@@ -89,7 +84,7 @@ impl StreamId {
         Self { ms, seq }
     }
 
-    fn to_bytes(self) -> [u8; 16] {
+    pub(super) fn to_bytes(self) -> [u8; 16] {
         (u128::from(self.ms) << 64 | u128::from(self.seq)).to_be_bytes()
     }
 }
@@ -164,7 +159,10 @@ impl Input<'_> {
 
         for _ in 0..self.length()? {
             let name = self.string()?;
-            let group = self.group(version)?;
+            let mut group = self.group(version)?;
+            group.entries_read = group
+                .entries_read
+                .map(|read| read.min(stream.entries_added));
             ensure(stream.groups.insert(name, group).is_none(), INVALID_GROUP)?;
         }
         if version >= 4 {
@@ -183,6 +181,7 @@ impl Input<'_> {
             for _ in 0..self.length()? {
                 let _idempotency_key = self.string()?;
                 let _entry = self.id()?;
+                self.attributes.has_idempotency_keys = true;
             }
         }
 
@@ -298,97 +297,5 @@ impl Input<'_> {
             group.pending.insert(id, entry);
         }
         Ok(())
-    }
-}
-
-type Entry<'a> = (&'a StreamId, &'a Vec<Bytes>);
-
-impl Output {
-    /// Writes `stream` in version 2.
-    pub(super) fn stream(&mut self, stream: &Stream) {
-        let mut nodes = Vec::<Vec<Entry<'_>>>::new();
-        let mut bytes = 0;
-        for entry in &stream.entries {
-            match nodes.last_mut() {
-                Some(node) if node.len() < NODE_ENTRIES && bytes < NODE_BYTES => node.push(entry),
-                _ => {
-                    nodes.push(vec![entry]);
-                    bytes = 0;
-                }
-            }
-            let (_, fields) = entry;
-            bytes += fields.iter().map(Bytes::len).sum::<usize>();
-        }
-
-        self.length(nodes.len() as u64);
-        for node in &nodes {
-            self.node(node);
-        }
-
-        self.length(stream.entries.len() as u64);
-        self.id(stream.last_id);
-        self.id(stream.entries.keys().next().copied().unwrap_or_default());
-        self.id(stream.max_deleted_id);
-        self.length(stream.entries_added);
-
-        self.length(stream.groups.len() as u64);
-        for (name, group) in &stream.groups {
-            self.string(name);
-            self.group(group);
-        }
-    }
-
-    fn id(&mut self, id: StreamId) {
-        self.length(id.ms);
-        self.length(id.seq);
-    }
-
-    /// Writes a node without common fields.
-    fn node(&mut self, entries: &[Entry<'_>]) {
-        let (base, _) = entries[0];
-        let mut items = Listpack::default();
-        // The numbers of live entries, deleted entries and common fields, and the closing 0.
-        for header in [entries.len() as u64, 0, 0, 0] {
-            items.integer(header);
-        }
-
-        for (id, fields) in entries {
-            let len = fields.len() as u64;
-            // No flags, both parts of the id relative to the base, and the number of fields.
-            let head = [0, id.ms - base.ms, id.seq.wrapping_sub(base.seq), len / 2];
-            for number in head {
-                items.integer(number);
-            }
-            for string in *fields {
-                items.string(string);
-            }
-            items.integer(head.len() as u64 + len);
-        }
-
-        self.string(&base.to_bytes());
-        self.string(&items.finish());
-    }
-
-    fn group(&mut self, group: &Group) {
-        self.id(group.last_id);
-        self.length(group.entries_read.unwrap_or(u64::MAX));
-
-        self.length(group.pending.len() as u64);
-        let mut owned = BTreeMap::<_, Vec<_>>::new();
-        for (id, pending) in &group.pending {
-            self.bytes.extend(id.to_bytes());
-            self.bytes.put_u64_le(pending.delivered_ms);
-            self.length(pending.deliveries);
-            owned.entry(&pending.consumer).or_default().push(id);
-        }
-
-        self.length(group.consumers.len() as u64);
-        for (name, seen_ms) in &group.consumers {
-            self.string(name);
-            self.bytes.put_u64_le(*seen_ms);
-            let ids = owned.remove(name).unwrap_or_default();
-            self.length(ids.len() as u64);
-            self.bytes.extend(ids.iter().flat_map(|id| id.to_bytes()));
-        }
     }
 }

@@ -1,19 +1,19 @@
 //! Values of all types, and their payloads.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, Write};
 
-use bytes::{BufMut, Bytes};
+use bytes::Bytes;
 
-use super::input::{Input, Numbers, payload_body};
-use super::output::Output;
-use super::{Error, Result, Stream, ensure};
+use super::input::{Input, Numbers};
+use super::output::{Output, payload};
+use super::{Content, Error, Result, Stream, ensure};
 
-const STRING: u8 = 0;
-const LIST: u8 = 1;
-const SET: u8 = 2;
-const HASH: u8 = 4;
-const SORTED_SET: u8 = 5;
-pub(super) const MODULE: u8 = 7;
+pub(crate) const STRING: u8 = 0;
+pub(crate) const LIST: u8 = 1;
+pub(crate) const SET: u8 = 2;
+pub(crate) const HASH: u8 = 4;
+pub(crate) const SORTED_SET: u8 = 5;
 const SET_AS_INTSET: u8 = 11;
 const SORTED_SET_AS_ZIPLIST: u8 = 12;
 const HASH_AS_ZIPLIST: u8 = 13;
@@ -22,13 +22,14 @@ const STREAM_1: u8 = 15;
 const HASH_AS_LISTPACK: u8 = 16;
 const SORTED_SET_AS_LISTPACK: u8 = 17;
 const LIST_OF_LISTPACKS: u8 = 18;
-const STREAM_2: u8 = 19;
+pub(crate) const STREAM_2: u8 = 19;
 const SET_AS_LISTPACK: u8 = 20;
 const STREAM_3: u8 = 21;
-const FIRST_EXPIRING_HASH: u8 = 22;
-const LAST_EXPIRING_HASH: u8 = 25;
 const STREAM_4: u8 = 26;
 const STREAM_5: u8 = 27;
+/// Hashes whose names Redis 8.12 keeps in a template. A payload contains that template.
+const HASH_AS_TEMPLATE_AND_LISTPACK: u8 = 29;
+const HASH_AS_TEMPLATE_AND_STRINGS: u8 = 31;
 
 const DUPLICATE: &str = "an element occurs twice";
 
@@ -78,79 +79,64 @@ impl Value {
     /// # Errors
     /// The payload is damaged, or its value is too large or not supported.
     pub fn from_payload(payload: &[u8], max_bytes: usize) -> Result<Self> {
-        let mut body = payload_body(payload)?;
-        let kind = body.byte()?;
-        let mut input = Input {
-            bytes: &mut body,
-            free_bytes: max_bytes,
-        };
-        let value = input.value(kind)?;
-
-        ensure(body.is_empty(), "bytes follow the value")?;
-        ensure(!value.is_void(), "a collection is empty")?;
-        Ok(value)
+        let content = Content::from_payload(payload, max_bytes)?;
+        if !content.expiries.is_empty() {
+            return Err(Error::Unsupported(
+                "fields and members with their own expiry",
+            ));
+        }
+        if content.attributes.has_module_data {
+            return Err(Error::Unsupported("metadata of modules"));
+        }
+        content.value.ok_or(Error::Unsupported(
+            "arrays, path hashes, Roaring bitmaps and values of modules",
+        ))
     }
 
     /// Encodes the value for RESTORE. Equal values have equal payloads.
     pub fn to_payload(&self) -> Vec<u8> {
+        payload(|out| {
+            out.byte(self.kind())?;
+            self.write(out)
+        })
+    }
+
+    /// Returns the type of the encoding that [`Value::write`] uses.
+    pub(super) fn kind(&self) -> u8 {
         match self {
-            Self::String(string) => {
-                let mut out = Output::begin(STRING, string.len());
-                out.bytes.extend_from_slice(string);
-                out.into_payload()
-            }
-            Self::List(elements) => {
-                payload(LIST, elements.iter(), |out, element| out.string(element))
-            }
-            Self::Set(members) => Self::set_payload(members.iter()),
-            Self::Hash(fields) => Self::hash_payload(fields.iter()),
-            Self::SortedSet(scores) => Self::sorted_set_payload(scores.iter()),
-            Self::Stream(stream) => {
-                let mut out = Output::default();
-                out.bytes.push(STREAM_2);
-                out.stream(stream);
-                out.into_payload()
-            }
+            Self::String(_) => STRING,
+            Self::List(_) => LIST,
+            Self::Set(_) => SET,
+            Self::Hash(_) => HASH,
+            Self::SortedSet(_) => SORTED_SET,
+            Self::Stream(_) => STREAM_2,
         }
     }
 
-    /// Returns the payload of a set with these different `members`, in any order.
-    pub(crate) fn set_payload<'a>(members: impl ExactSizeIterator<Item = &'a Bytes>) -> Vec<u8> {
-        payload(SET, members, |out, member| out.string(member))
-    }
-
-    /// Works like [`Value::set_payload`] for a hash.
-    pub(crate) fn hash_payload<'a>(
-        fields: impl ExactSizeIterator<Item = (&'a Bytes, &'a Bytes)>,
-    ) -> Vec<u8> {
-        payload(HASH, fields, |out, (field, value)| {
-            out.string(field);
-            out.string(value);
-        })
-    }
-
-    /// Works like [`Value::set_payload`] for a sorted set.
-    pub(crate) fn sorted_set_payload<'a>(
-        scores: impl ExactSizeIterator<Item = (&'a Bytes, &'a f64)>,
-    ) -> Vec<u8> {
-        payload(SORTED_SET, scores, |out, (member, score)| {
-            out.string(member);
-            out.bytes.put_f64_le(*score);
-        })
+    pub(super) fn write(&self, out: &mut impl Write) -> io::Result<()> {
+        match self {
+            Self::String(string) => out.string(string),
+            Self::List(elements) => counted(elements.iter(), out, |out, item| out.string(item)),
+            Self::Set(members) => counted(members.iter(), out, |out, item| out.string(item)),
+            Self::Hash(fields) => counted(fields.iter(), out, |out, (name, value)| {
+                out.field(name, value)
+            }),
+            Self::SortedSet(scores) => counted(scores.iter(), out, |out, (member, &score)| {
+                out.scored_member(member, score)
+            }),
+            Self::Stream(stream) => stream.write(out),
+        }
     }
 }
 
-/// Returns the payload of a collection of this `kind`.
-fn payload<T>(
-    kind: u8,
-    elements: impl ExactSizeIterator<Item = T>,
-    write: impl Fn(&mut Output, T),
-) -> Vec<u8> {
-    let mut out = Output::begin(kind, elements.len());
-    for element in elements {
-        write(&mut out, element);
-    }
-    out.into_payload()
+/// Writes the number of `elements`, and then each of them.
+fn counted<W: Write, T>(
+    mut elements: impl ExactSizeIterator<Item = T>,
+    out: &mut W,
+    write: impl Fn(&mut W, T) -> io::Result<()>,
+) -> io::Result<()> {
+    out.length(elements.len() as u64)?;
+    elements.try_for_each(|element| write(out, element))
 }
 
 impl Input<'_> {
@@ -175,9 +161,15 @@ impl Input<'_> {
             STREAM_3 => self.stream(3).map(Value::Stream),
             STREAM_4 => self.stream(4).map(Value::Stream),
             STREAM_5 => self.stream(5).map(Value::Stream),
-            MODULE => Err(Error::Unsupported("values of modules")),
-            FIRST_EXPIRING_HASH..=LAST_EXPIRING_HASH => {
-                Err(Error::Unsupported("hash fields with their own expiry"))
+            HASH_AS_TEMPLATE_AND_LISTPACK => {
+                let names = self.template()?;
+                let items = self.listpack()?;
+                // The first item is the id of the template.
+                templated(&names, items.get(1..).unwrap_or_default())
+            }
+            HASH_AS_TEMPLATE_AND_STRINGS => {
+                let names = self.template()?;
+                self.values_of(&names)
             }
             _ => Err(Error::UnknownType(kind)),
         }
@@ -190,6 +182,21 @@ impl Input<'_> {
             items.push(item(self)?);
         }
         Ok(items)
+    }
+
+    /// Reads the names of a hash.
+    fn template(&mut self) -> Result<Vec<Bytes>> {
+        match self.length()? {
+            0 => self.listpack(),
+            1 => self.counted(Self::string),
+            _ => Err(Error::Damaged("a template has an unknown form")),
+        }
+    }
+
+    /// Reads a hash that consists of a value for each of `names`.
+    pub(super) fn values_of(&mut self, names: &[Bytes]) -> Result<Value> {
+        let values: Vec<_> = names.iter().map(|_| self.string()).collect::<Result<_>>()?;
+        templated(names, &values)
     }
 
     /// Reads a part of a list: one large element, or a listpack.
@@ -226,7 +233,7 @@ fn list(nodes: Vec<Vec<Bytes>>) -> Value {
     Value::List(nodes.into_iter().flatten().collect())
 }
 
-fn set(members: Vec<Bytes>) -> Result<Value> {
+pub(super) fn set(members: Vec<Bytes>) -> Result<Value> {
     let len = members.len();
     let members = BTreeSet::from_iter(members);
     ensure(members.len() == len, DUPLICATE)?;
@@ -235,6 +242,11 @@ fn set(members: Vec<Bytes>) -> Result<Value> {
 
 pub(super) fn hash(fields: Vec<(Bytes, Bytes)>) -> Result<Value> {
     map(fields).map(Value::Hash)
+}
+
+pub(super) fn templated(names: &[Bytes], values: &[Bytes]) -> Result<Value> {
+    ensure(names.len() == values.len(), "a value is missing")?;
+    hash(names.iter().cloned().zip(values.iter().cloned()).collect())
 }
 
 fn sorted_set(mut scores: Vec<(Bytes, f64)>) -> Result<Value> {

@@ -464,6 +464,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .with_if(ALLOW_OOM, new_name_fits),
     connection("RESET", 1, NO_KEYS).with(NO_LOGIN | NOT_QUEUED | WHILE_LOADING | WHILE_SUBSCRIBED),
     connection("ROLE", 1, NO_KEYS),
+    connection("SAVE", -1, NO_KEYS),
     read("SCAN", -2, NO_KEYS, scan::scan).with(SLOW | IGNORES_VALUES),
     script("SCRIPT", -2)
         .with_subcommands()

@@ -3,7 +3,7 @@
 use resp::Reply;
 
 /// Names of commands, separated by spaces, and the advice for them.
-pub(crate) const UNSUPPORTED: [(&str, &str); 10] = [
+pub(crate) const UNSUPPORTED: [(&str, &str); 9] = [
     (
         "PSYNC REPLCONF REPLICAOF SLAVEOF SYNC",
         "use `kvs-node` for replication, and `kvs-admin copy` to copy data",
@@ -14,10 +14,6 @@ pub(crate) const UNSUPPORTED: [(&str, &str); 10] = [
         "slots never move; use `DUMP` and `RESTORE`, or `kvs-admin copy`",
     ),
     ("MODULE", "use `EVAL` for your own operations"),
-    (
-        "SAVE",
-        "writes go to the disk anyway; use `BGSAVE` or `kvs-admin cluster backup` for a backup",
-    ),
     ("BGREWRITEAOF", "the server compacts its files by itself"),
     ("SHUTDOWN", "send SIGTERM to the server"),
     (

@@ -235,13 +235,15 @@ impl Stream<'_> {
 
     /// Returns the consumers of `group`, in the order of their names.
     pub(crate) fn consumers(&self, group: &Group) -> Result<Vec<Consumer>> {
-        let keys = KeyRange::prefix(&group.key(CONSUMER));
-        let records = self.collection.scan(&keys, Direction::Forward);
-        let consumers =
-            records.map(|record| record.and_then(|(_, value)| self.decode_consumer(value)));
-        let mut consumers: Vec<_> = Result::from_iter(consumers)?;
+        let mut consumers: Vec<_> = Result::from_iter(self.unsorted_consumers(group))?;
         consumers.sort_unstable_by(|a, b| a.name.cmp(&b.name));
         Ok(consumers)
+    }
+
+    pub(crate) fn unsorted_consumers(&self, group: &Group) -> Stored<'_, Consumer> {
+        let keys = KeyRange::prefix(&group.key(CONSUMER));
+        let records = self.collection.scan(&keys, Direction::Forward);
+        Box::new(records.map(|record| record.and_then(|(_, value)| self.decode_consumer(value))))
     }
 
     /// Records that the consumer `name` was active at `seen_ms`. Returns true if this created it.
@@ -330,12 +332,22 @@ impl Stream<'_> {
             }));
         };
 
-        let keys = group.pending_keys(&group.consumer_key(OWNER, consumer), ids);
-        let owner_keys = self.collection.scan_keys(&keys, Direction::Forward);
-        Box::new(owner_keys.map(move |key| {
-            let pending = self.get_pending(group, self.id_in(&key?)?)?;
+        Box::new(self.pending_ids(group, consumer, ids).map(move |id| {
+            let pending = self.get_pending(group, id?)?;
             pending.ok_or_else(|| self.collection.damaged())
         }))
+    }
+
+    /// Returns those of `ids` that are pending for `consumer`.
+    pub(crate) fn pending_ids(
+        &self,
+        group: &Group,
+        consumer: &[u8],
+        ids: RangeInclusive<Id>,
+    ) -> Stored<'_, Id> {
+        let keys = group.pending_keys(&group.consumer_key(OWNER, consumer), ids);
+        let owner_keys = self.collection.scan_keys(&keys, Direction::Forward);
+        Box::new(owner_keys.map(|key| self.id_in(&key?)))
     }
 
     /// Returns the smallest and the greatest pending id.

@@ -4,18 +4,23 @@ use std::collections::BTreeMap;
 use std::io::Cursor;
 
 use bytes::Bytes;
-use commands::rdb::{Error, File, Group, PendingEntry, Record, Stream, StreamId, Value};
+use commands::Database;
+use commands::rdb::{
+    Error, File, Group, Header, PendingEntry, Record, Stream, StreamId, Value, Writer,
+};
 use proptest::prelude::*;
 use proptest::sample::Index;
 
 /// The results of `files/fill.lua`. Only the first one has streams without counters.
-const FILES: [&[u8]; 5] = [
+const FILES: [&[u8]; 6] = [
     include_bytes!("../rdb/redis-6.2.rdb"),
     include_bytes!("../rdb/redis-7.0.rdb"),
     include_bytes!("../rdb/redis-7.4.rdb"),
     include_bytes!("../rdb/redis-8.8.rdb"),
+    include_bytes!("../rdb/redis-8.12.rdb"),
     include_bytes!("../rdb/valkey-9.1.rdb"),
 ];
+const REDIS_8_12_LOSSES: &[u8] = include_bytes!("../rdb/redis-8.12-losses.rdb");
 
 fn read(file: &[u8]) -> Result<Vec<Record>, Error> {
     let mut file = File::open(Cursor::new(file))?;
@@ -98,13 +103,13 @@ fn files_of_all_versions_give_the_same_values() {
     for (index, file) in FILES.into_iter().enumerate() {
         let mut expected = expected_values(index > 0);
         for mut record in read(file).unwrap() {
-            if let Value::Stream(stream) = &mut record.value {
+            if let Some(Value::Stream(stream)) = &mut record.content.value {
                 // This is the time at which the file was made.
                 let group = stream.groups.values_mut().next().unwrap();
                 group.consumers.values_mut().for_each(|ms| *ms = 0);
             }
             let key = &record.key;
-            assert_eq!(Some(record.value), expected.remove(key), "file {index}");
+            assert_eq!(record.content.value, expected.remove(key), "file {index}");
             assert_eq!(record.expires_at_ms, (key == "text").then_some(1 << 42));
             assert_eq!(record.database, if key == "other" { 3 } else { 0 });
         }
@@ -122,6 +127,64 @@ fn entries_that_redis_8_has_released_stay_pending() {
     assert_eq!(stream.entries.len(), 3);
     assert_eq!(stream.groups[&b"g"[..]].pending.len(), 2);
     check_round_trip(value);
+}
+
+#[test]
+fn hashes_with_templates_are_plain_hashes() {
+    let records = read(REDIS_8_12_LOSSES).unwrap();
+    for (key, second, dump) in [
+        (
+            "small-template",
+            "1,two",
+            &include_bytes!("../rdb/redis-8.12-small-template.dump")[..],
+        ),
+        (
+            "large-template",
+            "1,x70",
+            include_bytes!("../rdb/redis-8.12-large-template.dump"),
+        ),
+    ] {
+        let expected = Value::Hash(map("first,second", strings::<Vec<_>>(second)));
+        assert_eq!(Value::from_payload(dump, usize::MAX).unwrap(), expected);
+
+        let record = records.iter().find(|record| record.key == key).unwrap();
+        assert_eq!(record.content.value, Some(expected));
+    }
+}
+
+#[test]
+fn written_file_has_its_values_functions_and_time() {
+    let expected = expected_values(true);
+    let libraries = strings::<Vec<_>>("one,two");
+    let mut writer = Writer::new(Vec::new(), 1234, &libraries).unwrap();
+    for (number, (key, value)) in (0..).zip(&expected) {
+        let database = Database::new(number % 3).unwrap();
+        writer
+            .add(database, key, value, (number == 1).then_some(u64::MAX))
+            .unwrap();
+    }
+    let file = writer.finish().unwrap();
+
+    let records = read(&file).unwrap();
+    assert_eq!(records.len(), expected.len());
+    for (number, record) in (0..).zip(records) {
+        assert_eq!(record.content.value.as_ref(), expected.get(&record.key));
+        assert_eq!(record.database, number % 3);
+        assert_eq!(record.expires_at_ms, (number == 1).then_some(u64::MAX >> 1));
+    }
+
+    let opened = File::open(Cursor::new(&file)).unwrap();
+    assert_eq!(opened.into_libraries().unwrap(), libraries);
+    let header = Header::read(&file[..]).unwrap();
+    assert_eq!(header.taken_at_s, Some(1234));
+    assert!(header.is_from_keyproof && !header.is_empty);
+    assert!(!Header::read(FILES[1]).unwrap().is_from_keyproof);
+}
+
+#[test]
+fn unknown_opcode_is_not_blamed_on_a_key() {
+    let error = read(b"REDIS0099\xf0\x00\xff\0\0\0\0\0\0\0\0").unwrap_err();
+    assert!(matches!(error, Error::UnknownType(0xf0)), "{error}");
 }
 
 #[test]
@@ -149,8 +212,9 @@ fn invalid_payloads_get_a_reason() {
         (b"\x01\x00", "is empty"),
         (b"\x02\x02\x01a\x01a", "occurs twice"),
         (b"\x05\x01\x01a\xff\xff\xff\xff\xff\xff\xff\xff", "score"),
-        (b"\x07", "modules"),
-        (b"\x18", "their own expiry"),
+        (b"\x07\x01\x00", "modules"),
+        (b"\xf3\x01name\x00\x00\x01a", "metadata of modules"),
+        (b"\x23\x01\0\0\0\0\0\0\0\x01\x01\x01a", "their own expiry"),
         (b"\x63", "type 99 is unknown"),
     ] {
         let error = Value::from_payload(&payload(body), usize::MAX).unwrap_err();
@@ -195,11 +259,11 @@ fn changes() -> impl Strategy<Value = Vec<(Index, u8, u8)>> {
 proptest! {
     #[test]
     fn mutated_file_is_refused_or_has_valid_values(file: Index, changes in changes()) {
-        let file = file.get(&FILES);
+        let file = *file.get(&[&FILES[..], &[REDIS_8_12_LOSSES]].concat());
         // With the checksum 0, the changes reach the parser.
         let file = [mutate(&file[..file.len() - 8], &changes), vec![0; 8]].concat();
         for record in read(&file).unwrap_or_default() {
-            check_round_trip(&record.value);
+            record.content.value.inspect(check_round_trip);
         }
     }
 

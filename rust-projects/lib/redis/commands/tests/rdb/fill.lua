@@ -1,6 +1,8 @@
 -- The data of the files in this directory. Each server was started with an empty directory, and
 -- with `--maxmemory-policy` allkeys-lru (Redis) or allkeys-lfu (Valkey). Then:
 --   redis-cli --eval fill.lua && redis-cli save
+-- The files of Valkey 9.2 have `rdbcompression` in their names, and one more key:
+--   PHSET paths /a/b FIELDS 2 one 1 two 2
 local call = redis.call
 local function long(len) return string.rep('x', len) end
 

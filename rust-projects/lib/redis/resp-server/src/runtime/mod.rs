@@ -12,6 +12,6 @@ pub(crate) mod memory_budget;
 pub(crate) mod open_files;
 pub(crate) mod process;
 pub mod prometheus;
-pub(crate) mod redis_files;
+pub mod redis_files;
 pub(crate) mod reloading;
 pub mod tls;

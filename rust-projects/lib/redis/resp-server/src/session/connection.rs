@@ -59,7 +59,7 @@ impl Session {
             "CONFIG" => self.config(args, host),
             "HELLO" => self.hello(args, host),
             "INFO" => info(args, host),
-            "LASTSAVE" => Reply::Integer(host.last_backup_s().cast_signed()),
+            "LASTSAVE" => Reply::Integer(host.last_save_s().cast_signed()),
             "LOLWUT" => Reply::text(format!(
                 "keyproof, compatible with Redis ver. {REDIS_VERSION}\n"
             )),
@@ -75,6 +75,11 @@ impl Session {
                 self.reads_stale = name == "READONLY";
                 Reply::OK
             }
+            "SAVE" => match &args[1..] {
+                [] => host.start_backup(),
+                [option] if option.eq_ignore_ascii_case(b"CHECKPOINT") => host.start_backup(),
+                _ => Reply::error(SYNTAX),
+            },
             "SELECT" => match arguments::database(&args[1]) {
                 Ok(database) => {
                     self.database = database;

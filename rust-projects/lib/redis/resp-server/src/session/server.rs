@@ -49,14 +49,17 @@ pub trait ServerInfo {
     /// Returns the parameters for CONFIG GET, with their values.
     fn config(&self) -> Vec<(&'static str, String)>;
 
-    /// Starts a backup in the background, and returns the reply to BGSAVE.
+    /// Starts a backup in the background, and returns the reply to BGSAVE. The default is an
+    /// error, which also answers a SAVE that [`Backend::prepare`](crate::Backend::prepare) leaves.
     fn start_backup(&self) -> Reply {
-        Reply::error("ERR this server does not support BGSAVE: use `kvs-admin cluster backup`")
+        Reply::error(
+            "ERR a node does not support SAVE and BGSAVE: use `kvs-admin cluster backup`, or `kvs-admin copy` for an RDB file",
+        )
     }
 
-    /// Returns the time at which the last successful BGSAVE ended, in seconds since 1970; 0 if
-    /// there was none.
-    fn last_backup_s(&self) -> u64 {
+    /// Returns the time at which the last successful SAVE or BGSAVE ended, in seconds since 1970; 0
+    /// if there was none.
+    fn last_save_s(&self) -> u64 {
         0
     }
 }
