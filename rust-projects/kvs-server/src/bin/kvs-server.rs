@@ -18,7 +18,12 @@ const MISUSE: u8 = 2;
 const FAILURE: u8 = 1;
 
 fn main() -> ExitCode {
-    let args = match server::parse_args(std::env::args_os().collect()) {
+    let arguments = Vec::from_iter(std::env::args_os());
+    if let Some(position) = server::first_secret(&arguments) {
+        command_line::erase_arguments(position);
+    }
+
+    let args = match server::parse_args(arguments) {
         Ok(args) => args,
         Err(message) => {
             command_line::print_to_stderr(format!("kvs-server: {message}"));

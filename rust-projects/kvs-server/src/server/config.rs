@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Parser, ValueEnum};
+use commands::restrictions::Restrictions;
 use executor::Budget;
 use storage::{EngineKind, Limits, SyncPolicy};
 
@@ -22,7 +23,8 @@ Examples:
 
 Exit codes: 0 stopped as asked, 1 failed, 2 wrong command line.";
 
-pub(super) const DEFAULT_LOG_LEVEL: &str = "info";
+/// The default and the highest value of `--max-value-bytes`.
+pub(super) const MAX_VALUE_BYTES: u64 = 512 << 20;
 
 #[cfg(feature = "tikv")]
 type StoreAddress = storage_tikv::Address;
@@ -76,7 +78,7 @@ pub struct Args {
     pub store_timeout: u64,
 
     /// When to fsync writes
-    #[arg(long, alias = "appendfsync", value_enum, default_value_t = Sync::Always)]
+    #[arg(long, value_enum, ignore_case = true, default_value_t = Sync::Always)]
     pub sync: Sync,
 
     /// Period of `--sync interval`, in milliseconds
@@ -89,7 +91,7 @@ pub struct Args {
     pub cache_mib: Option<u32>,
 
     /// Maximum length of a value, in bytes
-    #[arg(long, value_name = "BYTES", default_value_t = 512 << 20, value_parser = clap::value_parser!(u64).range(1..=512 << 20))]
+    #[arg(long, value_name = "BYTES", default_value_t = MAX_VALUE_BYTES, value_parser = clap::value_parser!(u64).range(1..=MAX_VALUE_BYTES))]
     #[arg(help_heading = "Storage")]
     pub max_value_bytes: u64,
 
@@ -109,8 +111,12 @@ pub struct Args {
     pub metrics_public: bool,
 
     /// Log level: error, warn, info, debug or trace; or a filter such as `warn,kvs_server=debug`
-    #[arg(long, env = "RUST_LOG", value_name = "LEVEL", default_value = DEFAULT_LOG_LEVEL, value_parser = command_line::log_filter)]
+    #[arg(long, env = "RUST_LOG", value_name = "LEVEL", default_value = "info", value_parser = command_line::log_filter)]
     pub log_level: String,
+
+    /// The users and the disabled commands of Redis's directives.
+    #[arg(skip)]
+    pub restrictions: Restrictions,
 
     /// Lines for the log about the directives of Redis that have no effect.
     #[arg(skip)]
@@ -123,10 +129,8 @@ pub enum Sync {
     /// Before a write is acknowledged
     Always,
     /// In the background, every `--sync-interval-ms`
-    #[value(alias = "everysec")]
     Interval,
     /// When the operating system decides
-    #[value(alias = "no")]
     Never,
 }
 
@@ -184,6 +188,8 @@ pub struct Config {
     pub cache_mib: Option<u32>,
     /// The options about Redis clients.
     pub clients: resp_server::ClientOptions,
+    /// The users and the disabled commands of the configuration.
+    pub restrictions: Restrictions,
     /// Maximum length of a value, in bytes.
     pub max_value_bytes: usize,
     /// Number of threads that serve connections.
@@ -244,6 +250,7 @@ impl Config {
             },
             cache_mib: args.cache_mib,
             clients: args.clients.clone(),
+            restrictions: args.restrictions.clone(),
             max_value_bytes: usize::try_from(args.max_value_bytes).unwrap_or(usize::MAX),
             threads: args.threads.map_or_else(default_threads, usize::from),
         })

@@ -32,7 +32,7 @@ use tokio::sync::oneshot;
 
 pub use completeness::IncompleteData;
 pub use config::{Args, Config, ConfigError, StoreTest, Sync};
-pub use redis_config::parse_args;
+pub use redis_config::{first_secret, parse_args};
 
 /// Maximum time for which the server waits for background tasks to end, after all connections are
 /// closed.
@@ -75,12 +75,33 @@ pub enum ServerError {
     /// The server can't listen on the address for metrics.
     #[error("cannot listen on {0}: {1}; choose another address with --metrics-addr")]
     Metrics(SocketAddr, #[source] io::Error),
+    /// The server's user may not write to the data directory.
+    #[error(
+        "{0}. The server writes all data to its data directory, even with `save \"\"` and `appendonly no`: give its user write access, mount a volume there, or pass another --data-dir"
+    )]
+    Unwritable(storage::Error),
     /// The operating system can't provide a thread, a timer or a signal handler.
     #[error("the server cannot start: {0}")]
     Start(io::Error),
     /// Some changes could not be made durable when the server stopped.
     #[error("{0}")]
     NotSynced(String),
+}
+
+impl ServerError {
+    /// Adds advice to an error that says that the data directory cannot be written.
+    fn with_advice_on_access(self) -> Self {
+        use io::ErrorKind::{PermissionDenied, ReadOnlyFilesystem};
+        match self {
+            Self::Storage(error)
+                if let storage::Error::Io { source, .. } = &error
+                    && matches!(source.kind(), PermissionDenied | ReadOnlyFilesystem) =>
+            {
+                Self::Unwritable(error)
+            }
+            other => other,
+        }
+    }
 }
 
 /// The data of a server.
@@ -118,6 +139,8 @@ pub fn run(config: &Config) -> Result<(), ServerError> {
         return Err(ServerError::MissingFeature(EngineKind::Fjall));
     }
 
+    config.restrictions.clone().enforce();
+
     #[cfg(feature = "tikv")]
     if config.store.is_some() {
         return run_on::<remote::Store>(config);
@@ -125,7 +148,7 @@ pub fn run(config: &Config) -> Result<(), ServerError> {
     if storage::belongs_to_node(&config.data_dir) {
         return Err(ServerError::NodeDirectory(config.data_dir.clone()));
     }
-    run_on::<local::Store>(config)
+    run_on::<local::Store>(config).map_err(ServerError::with_advice_on_access)
 }
 
 fn run_on<D: Data>(config: &Config) -> Result<(), ServerError> {
@@ -212,7 +235,12 @@ async fn serve<D: Data>(config: &Config) -> Result<Option<Arc<D>>, ServerError> 
         return Ok(Some(data));
     }
     let ready_pages = data.start(&addr);
+    let make_backend = |client| data.backend(client);
+    clients.forget_replaced_users(make_backend).await;
     let _ = pages.set(ready_pages);
+    if let Err(error) = sd_notify::notify(&[sd_notify::NotifyState::Ready]) {
+        tracing::warn!(%error, "cannot tell systemd that the server is ready");
+    }
 
     let records_data = Arc::clone(&data);
     tokio::spawn(resp_server::follow_records(clients, move |client| {

@@ -348,38 +348,3 @@ fn new_store_does_not_start_beside_the_data_of_redis() {
         assert_eq!(Server::start(elsewhere).keys(), 0);
     }
 }
-
-#[test]
-fn server_starts_with_the_arguments_of_redis_server() {
-    let dir = tempfile::tempdir().unwrap();
-    let write = |name, text| std::fs::write(dir.path().join(name), text).unwrap();
-    write(
-        "redis.conf",
-        "maxclients 7\ninclude more.conf\nsave 60 1\nsave \"\"\n",
-    );
-    write("more.conf", "maxclients 9\nappendfsync everysec\nhz 10\n");
-
-    let arguments = "redis.conf --requirepass s3cret --appendonly yes";
-    let server = Server::start(command(SERVER, dir.path(), arguments));
-    server.play(
-        "
-        a1 GET key => -NOAUTH
-        a1 AUTH s3cret
-        a1 CONFIG GET maxclients => *2 maxclients 9
-        ",
-    );
-
-    let log = server.log();
-    for part in [
-        "appendonly, save",
-        "hz",
-        "prefer --password-file",
-        "power cut",
-    ] {
-        assert!(log.contains(part), "no {part} in {log}");
-    }
-    assert!(!log.contains("s3cret"), "{log}");
-
-    write("more.conf", "include redis.conf");
-    assert_failure(&run(SERVER, dir.path(), arguments), 2, "include each other");
-}

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used)] // clippy exempts test functions only, not their helpers
 
 mod bad_input;
+mod certificates;
 mod client;
 mod clock;
 mod command_line;
@@ -16,6 +17,7 @@ mod memory;
 mod monitoring;
 mod operation;
 mod programs;
+mod redis_config;
 mod save;
 mod scripts;
 mod session;

@@ -23,7 +23,8 @@ pub(crate) fn log_refusal(from: SocketAddr, error: &io::Error, log_limiter: &Log
         Some(rustls::Error::InvalidMessage(_) | rustls::Error::NoCertificatesPresented) => {
             "the node or client has no certificate: was it started without --tls-cert?".to_owned()
         }
-        Some(error) => error.to_string(),
+        Some(error) => explain(error, "the file of --tls-ca")
+            .map_or_else(|| error.to_string(), |why| format!("its certificate {why}")),
         None => error.to_string(),
     };
 
@@ -69,6 +70,13 @@ pub(crate) fn likely_tls_error(status: &Status, shows_certificate: bool) -> Opti
     (shows_certificate && is_cut(status)).then(|| hint.to_owned())
 }
 
+/// Explains the fault of a certificate. One of a foreign CA gets no advice, because a cluster must
+/// not trust a second CA.
+pub(super) fn explain(error: &rustls::Error, ca: &str) -> Option<String> {
+    let is_foreign = *error == rustls::CertificateError::UnknownIssuer.into();
+    resp_server::tls::explain(error, ca, None).filter(|_| !is_foreign)
+}
+
 fn describe(error: &rustls::Error) -> String {
     match error {
         rustls::Error::AlertReceived(rustls::AlertDescription::CertificateRequired) => {
@@ -81,7 +89,10 @@ fn describe(error: &rustls::Error) -> String {
         rustls::Error::InvalidCertificate(rustls::CertificateError::BadEncoding) => {
             "the other side has no certificate: was it started without --tls-cert?".to_owned()
         }
-        other => format!("the certificate of the other side is invalid: {other}"),
+        other => match explain(other, "the file of --tls-ca") {
+            Some(why) => format!("the certificate of the other side {why}"),
+            None => format!("the certificate of the other side is invalid: {other}"),
+        },
     }
 }
 

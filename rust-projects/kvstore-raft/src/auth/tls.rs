@@ -121,8 +121,11 @@ impl Mutual {
         let verified = verifier.verify_client_cert(&chain[0], &chain[1..], UnixTime::now());
         verified.map_err(|why| {
             let cert = cert.display();
-            let ca = ca.display();
-            format!("the certificate in {cert} was not issued by the CA in {ca}, or is not valid now: {why}")
+            let ca = ca.display().to_string();
+            match super::handshake::explain(&why, &ca) {
+                Some(why) => format!("the certificate in {cert} {why}"),
+                None => format!("the certificate in {cert} was not issued by the CA in {ca}, or is not valid now: {why}"),
+            }
         })?;
 
         let certificate = chain[0].clone();

@@ -1,183 +1,161 @@
-//! The configuration file of a server. As in `redis.conf`, each line has the name of an option and
-//! its value, and `include FILE` inserts another file. The command line and the environment take
-//! precedence.
+//! Reads the configuration files of a server. As in `redis.conf`, each line has a name and its
+//! value, and `include FILE` inserts another file.
 
-use std::ffi::OsString;
+use std::ffi::OsStr;
 use std::fmt::Display;
-use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
+use std::fs::File;
+use std::io::{self, Read};
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
 
-use clap::parser::ValueSource;
-use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
+use encoding_rs_io::DecodeReaderBytesBuilder;
 
-const ID: &str = "configuration-file";
 const MAX_INCLUDE_DEPTH: usize = 16;
-
-/// The last file from which this process has read its options, apart from included ones.
-static PATH: OnceLock<PathBuf> = OnceLock::new();
 
 /// A line of a configuration file. It has no `Debug`, because it may contain a password.
 pub struct ConfigLine {
     /// The first word, in lower case.
     pub name: String,
-    /// The rest of the line, with its quotes.
-    pub value: String,
+    /// The rest of the line, with its quotes. As in Redis, it need not be UTF-8.
+    pub value: Vec<u8>,
     /// The file and the number of the line, for error messages.
     pub place: String,
 }
 
 impl ConfigLine {
-    fn error(&self, why: impl Display) -> String {
-        format!("{}: {why}", self.place)
+    /// Reads the lines of one file, apart from comments and empty lines.
+    ///
+    /// # Errors
+    /// A message for the user if the file cannot be read, or is not text.
+    pub fn read_all(path: &Path) -> Result<Vec<Self>, String> {
+        let shown = path.display();
+        let text = File::open(path)
+            .and_then(decode)
+            .map_err(|error| format!("cannot read the configuration file {shown}: {error}"))?;
+        if text.contains(&0) {
+            return Err(format!(
+                "{shown} contains null bytes, like UTF-16 without a byte order mark: save it as UTF-8"
+            ));
+        }
+
+        let lines = text
+            .split(|&byte| byte == b'\n')
+            .map(|line| line.strip_suffix(b"\r").unwrap_or(line))
+            .flat_map(|line| line.split(|&byte| byte == b'\r'));
+        let settings = lines
+            .map(<[u8]>::trim_ascii)
+            .zip(1..)
+            .filter(|(line, _)| !matches!(line, [] | [b'#', ..]));
+        Ok(settings
+            .map(|(line, number)| Self::new(line, format!("{shown}, line {number}")))
+            .collect())
+    }
+
+    fn new(line: &[u8], place: String) -> Self {
+        let mut parts = line.splitn(2, |byte| b" \t=".contains(byte));
+        let mut next = || parts.next().unwrap_or_default();
+        Self {
+            name: String::from_utf8_lossy(next()).to_ascii_lowercase(),
+            value: next().trim_ascii_start().to_vec(),
+            place,
+        }
+    }
+
+    pub(crate) fn error(&self, why: impl Display) -> String {
+        format!("{}: {}: {why}", self.place, self.name)
     }
 
     /// Returns the value of `name value` or `name = "value"`.
-    fn single_value(&self) -> Result<&str, String> {
-        let value = self.value.trim_start_matches([' ', '\t', '=']);
-        let unquoted = ['"', '\'']
-            .into_iter()
-            .find_map(|quote| value.strip_prefix(quote)?.strip_suffix(quote));
-        if unquoted.is_none() && value.contains(char::is_whitespace) {
-            return Err(self.error(
+    pub(crate) fn single_value(&self) -> Result<&OsStr, String> {
+        let value = self.value.strip_prefix(b"=").unwrap_or(&self.value);
+        match value.trim_ascii_start() {
+            [b'"', value @ .., b'"'] | [b'\'', value @ .., b'\''] => Ok(OsStr::from_bytes(value)),
+            value if value.iter().any(u8::is_ascii_whitespace) => Err(self.error(
                 "expected one value: quote a value with spaces, and give comments their own lines",
-            ));
+            )),
+            value => Ok(OsStr::from_bytes(value)),
         }
-        Ok(unquoted.unwrap_or(value))
     }
 }
 
-/// Returns the absolute path of this process's configuration file; empty if it has none.
-#[must_use]
-pub fn config_path() -> PathBuf {
-    PATH.get().cloned().unwrap_or_default()
+/// Reads a text file. Removes a byte order mark, and converts UTF-16 that has one to UTF-8. Any
+/// other bytes stay as they are, because they may be part of a password.
+///
+/// # Errors
+/// The error of `file`.
+pub fn decode(file: impl Read) -> io::Result<Vec<u8>> {
+    let mut text = Vec::new();
+    DecodeReaderBytesBuilder::new()
+        .utf8_passthru(true)
+        .strip_bom(true)
+        .build(file)
+        .read_to_end(&mut text)?;
+    Ok(text)
 }
 
-/// Returns the option `--config FILE`. [`parse`](crate::parse) reads the file if a command has it.
-#[must_use]
-pub fn config_option() -> Arg {
-    Arg::new(ID)
-        .long("config")
-        .value_name("FILE")
-        .value_parser(value_parser!(PathBuf))
-        .help("File with further options, one per line, as in `max-memory 1gb`")
-}
-
-pub(crate) fn is_supported(command: &Command) -> bool {
-    command.get_arguments().any(|option| option.get_id() == ID)
-}
-
-/// Returns the arguments that `files` and the file of `--config` add to `given`. Skips the lines
-/// for which `keeps` returns false.
-pub(crate) fn arguments(
-    command: &Command,
-    given: &[OsString],
-    files: &[PathBuf],
-    keeps: impl FnMut(&ConfigLine) -> bool,
-) -> Result<Vec<OsString>, String> {
-    if !is_supported(command) && !command.get_subcommands().any(is_supported) {
-        return Ok(Vec::new());
-    }
-
-    // Required options may be in the file. The caller reports all other errors.
-    let mut lenient = command.clone().ignore_errors(true);
-    let Ok(matches) = lenient.try_get_matches_from_mut(given) else {
-        return Ok(Vec::new());
-    };
-    let inner = matches
-        .subcommand()
-        .and_then(|(name, matches)| Some((lenient.find_subcommand(name)?, matches)));
-    let (command, matches) = inner.unwrap_or((&lenient, &matches));
-
-    let config = matches.try_get_one::<PathBuf>(ID).ok().flatten();
+/// Returns the lines of a file, with those of the files that it includes. `depth` is the number of
+/// `include` lines that led to it.
+pub(crate) fn read_with_includes(path: &Path, depth: usize) -> Result<Vec<ConfigLine>, String> {
     let mut lines = Vec::new();
-    for path in files.iter().chain(config) {
-        read(path, MAX_INCLUDE_DEPTH, &mut lines)?;
-    }
-    if let Some(path) = config.or(files.last()) {
-        PATH.get_or_init(|| std::path::absolute(path).unwrap_or_else(|_| path.clone()));
-    }
-
-    lines.retain(keeps);
-    to_arguments(&lines, command, matches)
-}
-
-/// Appends the lines of a file to `lines`, and follows `include` for `depth` levels.
-fn read(path: &Path, depth: usize, lines: &mut Vec<ConfigLine>) -> Result<(), String> {
-    let text = std::fs::read_to_string(path).map_err(|error| {
-        let path = path.display();
-        format!("cannot read the configuration file {path}: {error}")
-    })?;
-
-    for (line, number) in text.lines().map(str::trim).zip(1..) {
-        if line.is_empty() || line.starts_with('#') {
-            continue;
-        }
-
-        let (name, rest) = line.split_once([' ', '\t', '=']).unwrap_or((line, ""));
-        let line = ConfigLine {
-            name: name.to_ascii_lowercase(),
-            value: rest.trim_start().to_owned(),
-            place: format!("{}, line {number}", path.display()),
-        };
-
+    for line in ConfigLine::read_all(path)? {
         match (&line.name[..], depth) {
-            ("include", 0) => return Err(line.error("the files include each other")),
-            ("include", _) => read(line.single_value()?.as_ref(), depth - 1, lines)?,
+            ("include", MAX_INCLUDE_DEPTH) => {
+                return Err(line.error("the files include each other"));
+            }
+            ("include", _) => {
+                let included = line.single_value()?.as_ref();
+                lines.extend(read_with_includes(included, depth + 1)?);
+            }
             _ => lines.push(line),
         }
     }
-    Ok(())
+    Ok(lines)
 }
 
-/// Converts lines to arguments. Unless an option can be repeated, its last line counts.
-fn to_arguments(
-    lines: &[ConfigLine],
-    command: &Command,
-    given: &ArgMatches,
-) -> Result<Vec<OsString>, String> {
-    let mut added: Vec<(&Arg, Option<String>)> = Vec::new();
-    for line in lines {
-        // Do not print the line: it may be a password.
-        let option = find_option(command, &line.name).ok_or_else(|| {
-            line.error(
-                "unknown option: use the names that --help shows, without the leading dashes",
-            )
-        })?;
-        let argument = argument(line, option)?;
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-        // The command line and the environment take precedence.
-        if given.value_source(option.get_id().as_str()) > Some(ValueSource::DefaultValue) {
-            continue;
-        }
-        if !matches!(option.get_action(), ArgAction::Append) {
-            added.retain(|(earlier, _)| earlier.get_id() != option.get_id());
-        }
-        added.push((option, argument));
+    fn read(bytes: &[u8]) -> Result<Vec<(String, Vec<u8>)>, String> {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, bytes).unwrap();
+        let lines = ConfigLine::read_all(file.path())?.into_iter();
+        Ok(lines.map(|line| (line.name, line.value)).collect())
     }
 
-    let arguments = added.into_iter().filter_map(|(_, argument)| argument);
-    Ok(arguments.map(OsString::from).collect())
-}
+    fn utf16(text: &str, to_bytes: fn(u16) -> [u8; 2]) -> Vec<u8> {
+        text.encode_utf16().flat_map(to_bytes).collect()
+    }
 
-fn find_option<'a>(command: &'a Command, name: &str) -> Option<&'a Arg> {
-    let has_name = |option: &&Arg| {
-        let aliases = option.get_all_aliases().unwrap_or_default();
-        option.get_long() == Some(name) || aliases.contains(&name)
-    };
-    let is_setting = !matches!(name, "config" | "help" | "version");
-    command
-        .get_arguments()
-        .find(has_name)
-        .filter(|_| is_setting)
-}
+    #[test]
+    fn file_has_the_same_lines_however_it_was_saved() {
+        let expected = [("pass", "é"), ("port", "1")].map(|(a, b)| (a.to_owned(), b.into()));
+        for bytes in [
+            "pass é\nport 1".into(),
+            "\u{feff}pass é\nport 1\n".into(),
+            "\u{feff}# first\r\nPASS é\r\n\r\n\tport\t1 \r\n".into(),
+            "# first\rpass é\rport 1\r".into(),
+            b"# caf\xe9\npass \xc3\xa9\nport 1".into(),
+            utf16("\u{feff}# first\r\npass é\r\nport 1", u16::to_le_bytes),
+            utf16("\u{feff}pass é\nport 1", u16::to_be_bytes),
+        ] {
+            assert_eq!(read(&bytes).unwrap(), expected, "{bytes:?}");
+        }
+    }
 
-/// Converts a line to an argument; `None` for a flag that is off.
-fn argument(line: &ConfigLine, option: &Arg) -> Result<Option<String>, String> {
-    let name = &line.name;
-    match line.single_value()? {
-        value if option.get_action().takes_values() => Ok(Some(format!("--{name}={value}"))),
-        "" | "yes" | "true" => Ok(Some(format!("--{name}"))),
-        "no" | "false" => Ok(None),
-        _ => Err(line.error(format!("expected `{name} yes` or `{name} no`"))),
+    #[test]
+    fn value_keeps_its_bytes() {
+        for value in [&b"caf\xe9"[..], "a\u{a0}".as_bytes(), "e\u{301}".as_bytes()] {
+            for start in ["pass ", "\u{feff}pass "] {
+                let lines = read(&[start.as_bytes(), value].concat()).unwrap();
+                assert_eq!(lines[0].1, value);
+            }
+        }
+    }
+
+    #[test]
+    fn utf16_without_a_byte_order_mark_is_named() {
+        let error = read(&utf16("# first\npass a", u16::to_le_bytes)).unwrap_err();
+        assert!(error.contains("UTF-16"), "{error}");
     }
 }

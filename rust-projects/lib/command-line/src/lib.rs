@@ -10,18 +10,21 @@
 
 mod config_file;
 pub mod files;
+mod process_title;
 pub mod secrets;
+mod sources;
 mod terminal;
 
 use std::ffi::OsString;
 use std::net::{SocketAddr, ToSocketAddrs};
-use std::path::PathBuf;
-use std::process::exit;
 
+use clap::error::ErrorKind;
 use clap::{Arg, Command, Parser, value_parser};
 use clap_complete::Shell;
 
-pub use config_file::{ConfigLine, config_option, config_path};
+pub use config_file::{ConfigLine, decode};
+pub use process_title::erase_arguments;
+pub use sources::{Source, Sources, config_option, config_path, has_name};
 pub use terminal::{print_to_stderr, stdout};
 
 const COMPLETIONS: &str = "completions";
@@ -43,37 +46,26 @@ pub fn parse<A: Parser>() -> A {
 /// Like [`parse`], for these arguments. The first one is the program's name.
 #[must_use]
 pub fn parse_from<A: Parser>(arguments: Vec<OsString>) -> A {
-    parse_with_files(arguments, &[], |_| true)
+    let fail = |message| A::command().error(ErrorKind::InvalidValue, message).exit();
+    let sources = Sources::read(A::command(), arguments, &[]).unwrap_or_else(fail);
+    let errors = sources.errors(&[]);
+    if !errors.is_empty() {
+        fail(list_errors(&errors));
+    }
+    sources.parse()
 }
 
-/// Like [`parse_from`], for a server that reads the configuration `files` before that of
-/// `--config`. `keeps` filters their lines: it returns false for those that the caller handles.
+/// Returns one message for all `errors` in a configuration.
 #[must_use]
-pub fn parse_with_files<A: Parser>(
-    mut arguments: Vec<OsString>,
-    files: &[PathBuf],
-    keeps: impl FnMut(&ConfigLine) -> bool,
-) -> A {
-    let mut command = with_common_options(A::command());
-    match config_file::arguments(&command, &arguments, files, keeps) {
-        Ok(more) => arguments.extend(more),
-        Err(message) => command
-            .error(clap::error::ErrorKind::InvalidValue, message)
-            .exit(),
+pub fn list_errors(errors: &[String]) -> String {
+    match errors {
+        [only] => only.clone(),
+        _ => format!(
+            "the configuration has {} errors:\n  {}",
+            errors.len(),
+            errors.join("\n  ")
+        ),
     }
-
-    let matches = command
-        .try_get_matches_from_mut(arguments)
-        .unwrap_or_else(|error| error.exit());
-    if let Some((COMPLETIONS, arguments)) = matches.subcommand()
-        && let Some(shell) = arguments.get_one::<Shell>("shell")
-    {
-        let name = command.get_name().to_owned();
-        clap_complete::generate(*shell, &mut command, name, &mut std::io::stdout());
-        exit(0);
-    }
-
-    A::from_arg_matches(&matches).unwrap_or_else(|error| error.format(&mut command).exit())
 }
 
 /// Adds the options and subcommands that all programs have.
@@ -96,7 +88,7 @@ fn with_common_options(command: Command) -> Command {
 /// Adds an environment variable to each option with a value, also in subcommands. A command with a
 /// configuration file is a server, and also gets variables for its flags.
 fn with_variables(command: Command, prefix: &str) -> Command {
-    let is_server = config_file::is_supported(&command);
+    let is_server = sources::is_server(&command);
     let command = command.mut_args(|option| {
         let Some(long) = option.get_long().filter(|_| option.get_env().is_none()) else {
             return option;

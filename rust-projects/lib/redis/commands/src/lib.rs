@@ -60,7 +60,7 @@ pub use context::local::{Host, LocalState};
 pub use context::random::RandomNumbers;
 pub use context::request_memory::RequestMemory;
 pub use context::staged::StagedChanges;
-pub use context::{Context, ScriptLimits, Scripts, eviction, lookups, messages};
+pub use context::{Context, ScriptLimits, Scripts, eviction, lookups, messages, restrictions};
 pub use error::{
     Error, NOT_AN_INTEGER, OUT_OF_MEMORY, Result, SMALLER_STEPS, SYNTAX, is_too_large,
 };

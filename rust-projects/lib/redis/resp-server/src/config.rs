@@ -3,9 +3,11 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::str::FromStr;
+use std::sync::Arc;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use command_line::secrets::Secret;
+use commands::acl::User;
 use commands::eviction::Policy;
 use commands::{KeyspaceEvents, ScriptLimits};
 use tokio_rustls::TlsAcceptor;
@@ -47,6 +49,11 @@ pub struct ClientOptions {
     #[arg(skip)]
     pub password: Option<Secret>,
 
+    /// The user `default` of a Redis configuration, if it is off or has passwords. It takes the
+    /// place of `password` and `password_file`.
+    #[arg(skip)]
+    pub default_user: Option<Arc<User>>,
+
     /// Allow an --addr that other machines can reach, although clients need no password. Everyone
     /// who can connect may then read and delete all data, so use it only in a private network
     #[arg(long, help_heading = "Security")]
@@ -63,11 +70,15 @@ pub struct ClientOptions {
     #[arg(help_heading = "Security")]
     pub client_tls_key: Option<PathBuf>,
 
-    /// CA certificates in PEM; clients must then present a certificate issued by this CA (mutual
-    /// TLS)
+    /// Trusted certificates in PEM; clients must then present one of them, or a certificate that
+    /// one of them has issued (mutual TLS)
     #[arg(long, alias = "tls-ca-cert-file", value_name = "FILE")]
     #[arg(help_heading = "Security")]
     pub client_tls_ca: Option<PathBuf>,
+
+    /// The cipher suites that clients may use.
+    #[arg(skip)]
+    pub tls_suites: tls::Suites,
 
     /// Maximum number of Redis clients; further clients get an error [default: as many as fit into
     /// an eighth of --max-memory, up to 10000]
@@ -131,7 +142,7 @@ pub struct ClientOptions {
     /// Eviction policy at --max-memory and --max-data-size: evict nothing (writes fail), the least
     /// recently used keys (LRU), or those that expire first
     #[arg(long, alias = "maxmemory-policy", value_name = "POLICY", default_value = Policy::default().name(), value_parser = policy())]
-    #[arg(help_heading = "Memory")]
+    #[arg(ignore_case = true, help_heading = "Memory")]
     pub max_memory_policy: Policy,
 
     /// Maximum length of a script, in bytes or with the unit kb, mb or gb
@@ -154,10 +165,12 @@ impl Default for ClientOptions {
             socket_mode: 0o600,
             password_file: None,
             password: None,
+            default_user: None,
             without_password: false,
             client_tls_cert: None,
             client_tls_key: None,
             client_tls_ca: None,
+            tls_suites: tls::Suites::default(),
             max_connections: None,
             idle_timeout_s: 0,
             emulate_cluster: false,
@@ -218,7 +231,12 @@ impl ClientOptions {
 
     /// Returns true if clients need a password or a certificate. TLS alone accepts every client.
     pub fn authenticates_clients(&self) -> bool {
-        self.password_file.is_some() || self.password.is_some() || self.client_tls_ca.is_some()
+        self.has_password() || self.client_tls_ca.is_some()
+    }
+
+    /// Returns true if clients must log in.
+    pub fn has_password(&self) -> bool {
+        self.password_file.is_some() || self.password.is_some() || self.default_user.is_some()
     }
 
     /// Returns the first address that is not a Unix socket.
@@ -241,9 +259,6 @@ impl ClientOptions {
 
     pub(crate) fn read_password(&self) -> Result<Option<Reloading<Secret>>, String> {
         if let Some(password) = self.password.clone() {
-            tracing::warn!(
-                "other users may see `requirepass` in the list of processes or in its file: prefer --password-file"
-            );
             let load = move || Ok(password.clone());
             return Reloading::new("the password", Vec::new(), load).map(Some);
         }
@@ -267,7 +282,8 @@ impl ClientOptions {
         match files {
             [None, None, None] => Ok(None),
             [Some(cert), Some(key), ca] => {
-                let load = move || tls::client_acceptor(&cert, &key, ca.as_deref());
+                let suites = self.tls_suites.clone();
+                let load = move || tls::client_acceptor(&cert, &key, ca.as_deref(), &suites);
                 Reloading::new("the certificates for clients", paths, load).map(Some)
             }
             _ => Err(
@@ -349,7 +365,7 @@ pub fn parse_size(text: &str) -> Result<u64, &'static str> {
 fn policy() -> impl TypedValueParser<Value = Policy> {
     PossibleValuesParser::new(Policy::ALL.map(Policy::name)).try_map(|name| {
         let mut all = Policy::ALL.into_iter();
-        all.find(|policy| policy.name() == name)
+        all.find(|policy| policy.name().eq_ignore_ascii_case(&name))
             .ok_or("unknown policy")
     })
 }

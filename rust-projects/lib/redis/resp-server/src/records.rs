@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use commands::acl::{self, User};
-use commands::{Database, stored_settings};
+use commands::{Database, restrictions, stored_settings};
 use executor::Request;
 use resp::Reply;
 
@@ -88,6 +88,31 @@ impl Client {
 }
 
 impl Clients {
+    /// Deletes the stored users that the configuration replaces. They cannot log in meanwhile, so a
+    /// failure only leaves the task to the next start.
+    pub async fn forget_replaced_users<B: Backend>(
+        self: &Arc<Self>,
+        make_backend: impl FnOnce(Arc<Client>) -> B,
+    ) {
+        if restrictions::users().all(|user| user.name() == acl::DEFAULT_USER) {
+            return;
+        }
+
+        let backend = &mut make_backend(self.internal_client());
+        match Records::latest(backend).run(acl::forget_command()).await {
+            Reply::Error(why) => {
+                tracing::warn!(%why, "cannot delete the stored users that the configuration replaces");
+            }
+            Reply::Array(names) => {
+                for name in names.into_iter().filter_map(|name| record(name).ok()?) {
+                    let user = String::from_utf8_lossy(&name);
+                    tracing::warn!(%user, "the configuration replaces this stored user");
+                }
+            }
+            _ => {}
+        }
+    }
+
     /// Returns a client for the server's own requests. It has no connection, and is in no list.
     pub fn internal_client(self: &Arc<Self>) -> Arc<Client> {
         Arc::new(Client::new(

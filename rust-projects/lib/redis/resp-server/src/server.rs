@@ -337,7 +337,9 @@ async fn encrypt(
     });
 
     client.is_in_handshake.store(true, Ordering::Relaxed);
-    let mut encrypted = tls.accept(metered).await?;
+    let Client { clients, peer, .. } = &**client;
+    let report = |error: &_| clients.report_rejected_certificate(peer, error);
+    let mut encrypted = tls.accept(metered).await.inspect_err(report)?;
     client.is_in_handshake.store(false, Ordering::Relaxed);
     client.set_memory(Memory::Session, 0);
 

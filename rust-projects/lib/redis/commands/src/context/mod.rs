@@ -10,6 +10,7 @@ pub mod messages;
 pub(crate) mod random;
 mod recency;
 pub(crate) mod request_memory;
+pub mod restrictions;
 pub(crate) mod staged;
 pub(crate) mod user;
 

@@ -12,6 +12,7 @@ use sha2::{Digest, Sha256};
 use storage::Reader;
 use subtle::ConstantTimeEq;
 
+use super::restrictions;
 use crate::glob::{Case, Pattern};
 use crate::keyspace::USER_COLUMN;
 use crate::{Error, Result};
@@ -74,7 +75,11 @@ impl User {
         Self::from_record("0 default on ~* &* +@all".into()).expect("these rules are valid")
     }
 
+    /// Returns the user `name` of the configuration, or else the stored one.
     pub(crate) fn read(reader: &dyn Reader, name: &[u8]) -> Result<Option<Self>> {
+        if let Some(configured) = restrictions::user(name) {
+            return Self::from_record(configured.record.clone()).map(Some);
+        }
         if Self::new(name).is_err() {
             return Ok(None);
         }
@@ -130,12 +135,35 @@ impl User {
     /// # Errors
     /// Reading failed, or the record is invalid.
     pub fn current(self: &Arc<Self>, reader: &dyn Reader) -> Result<Option<Arc<Self>>> {
+        if self.is_configured() {
+            return Ok(Some(Arc::clone(self)));
+        }
         Ok(match reader.get(&engine_key(self.name.as_bytes()))? {
             Some(record) if record == self.record => Some(Arc::clone(self)),
             Some(record) => Some(Arc::new(Self::from_record(record)?))
                 .filter(|new| new.generation == self.generation),
             None => None,
         })
+    }
+
+    /// Returns true if the server's configuration defines this user, which therefore never changes.
+    #[inline]
+    pub fn is_configured(&self) -> bool {
+        restrictions::user(self.name.as_bytes()).is_some()
+    }
+
+    /// Returns true unless the user is `off`.
+    pub fn is_enabled(&self) -> bool {
+        self.is_enabled
+    }
+
+    /// Returns true if the user has the rule `nopass`.
+    pub fn accepts_any_password(&self) -> bool {
+        self.accepts_any_password
+    }
+
+    pub(crate) fn may_do_everything(&self) -> bool {
+        covers_all(&self.keys) && covers_all(&self.channels) && self.commands == ["+@all"]
     }
 
     /// Returns true if the user can log in with `password`. Compares in constant time.
@@ -202,8 +230,19 @@ impl User {
                     ..Self::new(self.name.as_bytes())?
                 }
             }
-            // These always hold. The output of Redis' ACL LIST can contain the second one.
-            b"clearselectors" | b"sanitize-payload" => {}
+            // These take no right away: a user has all databases and no selectors or roles, and
+            // RESTORE always checks its payload. Redis and Valkey write them into their files.
+            b"alldbs"
+            | b"clearselectors"
+            | b"resetroles"
+            | b"sanitize-payload"
+            | b"skip-sanitize-payload" => {}
+            b"resetdbs" | [b'd', b'b', b'=', ..] => {
+                return Err("Permissions for databases are not supported: use key patterns");
+            }
+            [b'r', b'o', b'l', b'e', b'=', ..] => {
+                return Err("Roles are not supported: give the role's rules to the user");
+            }
             _ => return Err(SYNTAX),
         }
         Ok(())

@@ -5,8 +5,9 @@
 //! compares this copy with the data that the request will see. So no server can serve new data with
 //! old permissions.
 //!
-//! The user `default` has no record. It may do everything, and the server's options set its
-//! password. `None` stands for this user wherever a user is optional.
+//! The user `default` has no record, and the server's options set its password. It may do
+//! everything, and `None` stands for it wherever a user is optional. A server's configuration can
+//! limit it, and define further users without a record: see [`restrictions`].
 
 use bytes::Bytes;
 use resp::Reply;
@@ -14,7 +15,7 @@ use storage::{Batch, Direction, KeyRange};
 
 use super::permissions;
 use crate::context::messages::{Message, MessageKind};
-use crate::context::user;
+use crate::context::{restrictions, user};
 use crate::error::{CommandResult, SYNTAX, Stop, refuse};
 use crate::keyspace::USER_COLUMN;
 use crate::parse::arguments::{capitals, one_line};
@@ -38,10 +39,45 @@ pub fn load_command(name: &[u8]) -> Vec<Bytes> {
     vec!["ACL".into(), "RECORD".into(), Bytes::copy_from_slice(name)]
 }
 
+/// Returns the internal command that deletes the stored users whose names the configuration
+/// defines, and replies with these names. Otherwise such a user would return, with its old
+/// password, when the operator removes the name from the configuration.
+pub fn forget_command() -> Vec<Bytes> {
+    vec!["ACL".into(), "FORGET".into()]
+}
+
+/// Creates a user of the configuration from the rules of ACL SETUSER.
+///
+/// # Errors
+/// A message for the operator. It does not quote a rule, which may be part of a password.
+pub fn define_user(name: &[u8], rules: &[Vec<u8>]) -> std::result::Result<User, String> {
+    let message = |reply: &str| reply.trim_prefix("ERR ").to_owned();
+    let mut user = User::new(name).map_err(message)?;
+    for (rule, number) in rules.iter().zip(1..) {
+        let applied = permissions::check_rule(rule).and_then(|()| user.apply(rule));
+        applied.map_err(|reason| format!("rule {number} after the name is rejected. {reason}"))?;
+    }
+    let record = user.encode().map_err(message)?;
+    User::from_record(record.into()).map_err(|error| error.to_string())
+}
+
+/// Returns the name in capitals with which a configuration disables the command `name`; `None` if
+/// only Redis has that command.
+///
+/// # Errors
+/// A message for the operator if there is no such command.
+pub fn command_to_disable(name: &[u8]) -> std::result::Result<Option<&'static str>, &'static str> {
+    match super::find(name) {
+        Some(spec) => Ok(Some(spec.name)),
+        None if super::unsupported::refusal(name).is_some() => Ok(None),
+        None => Err("there is no such command: check its spelling, or remove the directive"),
+    }
+}
+
 /// Returns the effect of a subcommand of ACL on the data.
 pub(crate) fn kind(args: &[Bytes]) -> CommandKind {
     match &capitals(&args[1])[..] {
-        "DELUSER" | "SETUSER" => CommandKind::Write,
+        "DELUSER" | "FORGET" | "SETUSER" => CommandKind::Write,
         "DRYRUN" | "GETUSER" | "LIST" | "RECORD" | "USERS" => CommandKind::Read,
         _ => CommandKind::Connection,
     }
@@ -54,6 +90,7 @@ pub(crate) fn run(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> C
     match (&capitals(&args[1])[..], &args[2..]) {
         ("DELUSER", names) => delete(names, context, batch),
         ("DRYRUN", [name, request @ ..]) => dry_run(name, request, context),
+        ("FORGET", []) => forget(context, batch),
         ("GETUSER", [name]) => Ok(or_null(find(name, context)?, User::describe)),
         ("LIST", []) => list(context, |user| format!("user {user}")),
         ("RECORD", [name]) => Ok(or_null(User::read(context.reader, name)?, |user| {
@@ -66,10 +103,32 @@ pub(crate) fn run(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> C
 }
 
 fn find(name: &[u8], context: &Context<'_>) -> Result<Option<User>> {
-    if name == DEFAULT_USER.as_bytes() {
+    if name == DEFAULT_USER.as_bytes() && restrictions::user(name).is_none() {
         return Ok(Some(User::built_in()));
     }
     User::read(context.reader, name)
+}
+
+/// Refuses to change a user of the configuration, because the next start would undo the change.
+fn require_stored(name: &[u8]) -> std::result::Result<(), Stop> {
+    match restrictions::user(name) {
+        Some(_) => refuse(
+            "ERR The server's configuration defines this user: change its `user` line or the aclfile, and restart the server",
+        ),
+        None => Ok(()),
+    }
+}
+
+fn forget(context: &Context<'_>, batch: &mut Batch) -> CommandResult {
+    let mut names = Vec::new();
+    for configured in restrictions::users() {
+        let key = user::engine_key(configured.name().as_bytes());
+        if context.reader.contains(&key)? {
+            batch.delete(key);
+            names.push(Reply::bulk(configured.name().to_owned()));
+        }
+    }
+    Ok(Reply::Array(names))
 }
 
 /// `ACL SETUSER name [rule ...]`: creates or changes a user. One invalid rule refuses all.
@@ -80,6 +139,7 @@ fn set(name: &[u8], rules: &[Bytes], context: &Context<'_>, batch: &mut Batch) -
         );
     }
 
+    require_stored(name)?;
     let old = User::read(context.reader, name)?;
     let was_enabled = old.as_ref().is_some_and(|user| user.is_enabled);
     let mut user = old.map_or_else(|| User::new(name), Ok).or_else(refuse)?;
@@ -135,6 +195,7 @@ fn delete(names: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandR
         if name == DEFAULT_USER {
             return refuse("ERR The 'default' user cannot be removed");
         }
+        require_stored(name)?;
         if User::new(name).is_ok() && context.reader.contains(&user::engine_key(name))? {
             batch.delete(user::engine_key(name));
             announce(name, Bytes::new(), batch);
@@ -146,13 +207,16 @@ fn delete(names: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> CommandR
 
 /// Returns one line for each user, sorted by name.
 fn list(context: &Context<'_>, line: fn(&User) -> String) -> CommandResult {
-    let mut lines = vec![line(&User::built_in())];
+    let mut lines = Vec::from_iter(restrictions::users().map(|user| line(user)));
+    if restrictions::user(DEFAULT_USER.as_bytes()).is_none() {
+        lines.push(line(&User::built_in()));
+    }
     for entry in context
         .reader
         .scan(&KeyRange::prefix(&[USER_COLUMN]), Direction::Forward)
     {
         let (key, record) = entry?;
-        if key != GENERATION_KEY {
+        if key != GENERATION_KEY && restrictions::user(&key[1..]).is_none() {
             lines.push(line(&User::from_record(record)?));
         }
     }

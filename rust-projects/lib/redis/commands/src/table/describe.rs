@@ -20,7 +20,8 @@ const MAX_NAMES: usize = 1024;
 /// Executes COMMAND. [`Command::parse_for_client`] must have accepted `args`. Only a server that
 /// `is_sentinel` has the command SENTINEL.
 pub fn describe(args: &[Bytes], is_sentinel: bool) -> Reply {
-    let exists = |name: &str| is_sentinel || name != "SENTINEL";
+    let exists =
+        |name: &str| (is_sentinel || name != "SENTINEL") && !crate::restrictions::is_disabled(name);
     let commands = || COMMANDS.iter().filter(|spec| exists(spec.name));
     let subcommand = args.get(1).map(|name| capitals(name));
     let rest = args.get(2..).unwrap_or_default();

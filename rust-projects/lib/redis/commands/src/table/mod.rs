@@ -17,6 +17,7 @@ use resp::Reply;
 use storage::Batch;
 
 use crate::context::messages::{Message, MessageKind};
+use crate::context::restrictions;
 use crate::error::{CommandResult, OUT_OF_MEMORY, Stop, into_reply};
 use crate::families::{
     bitmaps, counters, expiry, generic, geo, hashes, hyperloglog, inspect, lcs, lists, pubsub,
@@ -813,13 +814,16 @@ impl<'a> Command<'a> {
     }
 
     /// Works like [`Command::parse`], and also checks the subcommand. So it refuses the internal
-    /// subcommands that servers send.
+    /// subcommands that servers send, and the commands that the configuration disables.
     ///
     /// # Errors
     /// The error reply for an unknown command or subcommand, or a wrong number of arguments.
     #[inline]
     pub fn parse_for_client(args: &'a [Bytes]) -> std::result::Result<Self, Reply> {
         let command = Self::parse(args)?;
+        if restrictions::is_disabled(command.name()) {
+            return Err(unknown_command(args));
+        }
         command.subcommand()?;
         Ok(command)
     }

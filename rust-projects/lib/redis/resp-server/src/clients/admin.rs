@@ -20,11 +20,14 @@ const NO_SUCH_CLIENT: &str = "ERR No such client";
 impl Clients {
     /// Returns true if clients must authenticate.
     pub(crate) fn requires_password(&self) -> bool {
-        self.password.is_some()
+        self.password.is_some() || self.options.default_user.is_some()
     }
 
     /// Returns true if the default user can log in with `password`. Compares in constant time.
     pub(crate) fn is_default_password(&self, password: &[u8]) -> bool {
+        if let Some(user) = &self.options.default_user {
+            return user.accepts(password);
+        }
         self.password
             .as_ref()
             .is_none_or(|expected| expected.get().matches(password))
@@ -37,6 +40,20 @@ impl Clients {
             && self.password_log.lock().allows(Instant::now())
         {
             tracing::warn!(peer = %client.peer, total, "a client sent a wrong password");
+        }
+    }
+
+    /// Logs why the certificate of the client at `peer` was rejected, if that has caused `error`.
+    /// The client gets only the number of an alert.
+    pub(crate) fn report_rejected_certificate(&self, peer: &str, error: &std::io::Error) {
+        if let Some(error @ rustls::Error::InvalidCertificate(_)) = tls::cause(error)
+            && let Some(ca) = &self.options.client_tls_ca
+            && self.certificate_log.lock().allows(Instant::now())
+        {
+            let ca = format!("--client-tls-ca {}", ca.display());
+            let why = tls::explain(error, &ca, None);
+            let why = why.unwrap_or_else(|| format!("is rejected: {error}"));
+            tracing::warn!(%peer, "a client's certificate {why}");
         }
     }
 

@@ -111,6 +111,7 @@ pub struct Clients {
     /// 40 random hexadecimal digits, by which clients notice a restart.
     pub(crate) run_id: String,
     pub(crate) password_log: Mutex<LogLimit>,
+    pub(crate) certificate_log: Mutex<LogLimit>,
     pub(crate) slow_log: Mutex<SlowLog>,
     pub(crate) monitors: Monitors,
     pub(crate) subscribers: Subscribers,
@@ -242,6 +243,7 @@ impl Clients {
             started: Instant::now(),
             run_id: format!("{:016x}{:016x}{:08x}", random(), random(), random() as u32),
             password_log: Mutex::default(),
+            certificate_log: Mutex::default(),
             slow_log: Mutex::default(),
             monitors: Monitors::default(),
             subscribers: Subscribers::default(),

@@ -38,7 +38,7 @@ pub struct Credentials {
     #[arg(long, global = true, value_name = "NAME")]
     pub user: Option<String>,
 
-    /// Use TLS, and trust the CA certificates in this PEM file
+    /// Use TLS, and trust the certificates in this PEM file: those of CAs, or that of the server
     #[arg(long, global = true, value_name = "FILE")]
     pub tls_ca: Option<PathBuf>,
 
@@ -92,7 +92,7 @@ pub fn connect(
         .map_err(|error| failure(format!("{error}; is the server running there?")))?;
     if let Some(mut tls) = tls {
         tls.complete_io(&mut stream)
-            .map_err(|error| failure(format!("the TLS handshake failed: {error}")))?;
+            .map_err(|error| failure(handshake_failure(&error, addr, credentials)))?;
         stream = Box::new(StreamOwned::new(tls, stream));
     }
 
@@ -109,6 +109,21 @@ pub fn connect(
         }
         Err(error) => Err(failure(error.to_string())),
     }
+}
+
+fn handshake_failure(error: &io::Error, addr: &str, credentials: &Credentials) -> String {
+    let ca = credentials.tls_ca.clone().unwrap_or_default();
+    let ca = format!("--tls-ca {}", ca.display());
+    match tls::cause(error).and_then(|error| tls::explain(error, &ca, Some(host(addr)))) {
+        Some(why) => format!("the TLS handshake failed with {ca}: the server's certificate {why}"),
+        None => format!("the TLS handshake failed with {ca}: {error}"),
+    }
+}
+
+/// Returns the host of `HOST:PORT`.
+fn host(addr: &str) -> &str {
+    let (host, _port) = addr.rsplit_once(':').unwrap_or_default();
+    host.trim_matches(['[', ']'])
 }
 
 /// Returns true if the server has answered a request without TLS with an error message of TLS.
@@ -160,15 +175,13 @@ fn prepare_tls(addr: &str, credentials: &Credentials) -> Result<Option<ClientCon
         return Ok(None);
     };
 
-    let (host, _port) = addr.rsplit_once(':').unwrap_or_default();
-    let host = host.trim_matches(['[', ']']);
-    let name =
-        ServerName::try_from(host.to_owned()).map_err(|_| "--tls-ca needs an address HOST:PORT")?;
+    let name = ServerName::try_from(host(addr).to_owned())
+        .map_err(|_| "--tls-ca needs an address HOST:PORT")?;
 
     let builder = ClientConfig::builder_with_provider(tls::provider())
         .with_safe_default_protocol_versions()
         .expect("the provider has suites for TLS 1.2 and 1.3")
-        // This is the usual verifier, with a limit on the length of the chain.
+        // This wraps the usual verifier: see `tls::verifier`.
         .dangerous()
         .with_custom_certificate_verifier(tls::server_verifier("--tls-ca", ca)?);
     let config = match (&credentials.tls_cert, &credentials.tls_key) {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use commands::acl::{DEFAULT_USER, User};
 use commands::arguments::capitals;
-use commands::{Command, CommandKind, SYNTAX, acl};
+use commands::{Command, CommandKind, SYNTAX, acl, restrictions};
 use resp::Reply;
 
 use super::connection::HelloOptions;
@@ -44,7 +44,7 @@ impl Session {
         if let Some(name) = named_login(args) {
             return Some(name);
         }
-        let user = self.user.as_ref()?;
+        let user = self.user.as_ref().filter(|user| !user.is_configured())?;
         let command = Command::parse(args).ok()?;
 
         // These commands are checked again when they are executed, or give access to nothing. So an
@@ -81,8 +81,8 @@ impl Session {
 
     /// Returns true if the client may send the request `args` now.
     pub(crate) fn allows(&self, args: &[Bytes], requires_password: bool) -> bool {
-        let checked =
-            Command::parse(args).and_then(|command| self.check_access(&command, requires_password));
+        let checked = Command::parse_for_client(args)
+            .and_then(|command| self.check_access(&command, requires_password));
         checked.is_ok() && self.refusal.is_none()
     }
 
@@ -125,7 +125,7 @@ impl Session {
             return Reply::error(WRONG_PASSWORD);
         }
 
-        self.user = user;
+        self.user = user.or_else(restrictions::limited_default_user);
         self.is_authenticated = true;
 
         // The user's rights select the invalidations. The server has accepted the options before.

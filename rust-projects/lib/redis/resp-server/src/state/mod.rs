@@ -65,7 +65,7 @@ impl Session {
             id,
             protocol: Protocol::Resp2,
             is_authenticated: false,
-            user: None,
+            user: commands::restrictions::limited_default_user(),
             login_candidate: None,
             refusal: None,
             name: Bytes::new(),
@@ -114,7 +114,7 @@ impl Session {
         self.is_authenticated
     }
 
-    /// Returns the user that has logged in; `None` for the default user.
+    /// Returns the user that has logged in; `None` for the default user, unless it has limits.
     pub(crate) fn user(&self) -> Option<&Arc<User>> {
         self.user.as_ref()
     }

@@ -1,7 +1,9 @@
 //! Reads certificates and keys in PEM format. Each error is a message for the operator that names
 //! the file and `option`, the command-line option that gave its path.
 
-mod short_chains;
+mod faults;
+mod suites;
+mod verifier;
 
 use std::fmt::Display;
 use std::fs;
@@ -20,8 +22,11 @@ use rustls::server::danger::ClientCertVerifier;
 use rustls::{CertificateError, RootCertStore, ServerConfig};
 use tokio_rustls::TlsAcceptor;
 
-use short_chains::ShortChains;
-pub use short_chains::check_length;
+pub(crate) use faults::cause;
+pub use faults::explain;
+pub use suites::Suites;
+use verifier::Verifier;
+pub use verifier::check_length;
 
 /// Returns the cryptographic algorithms for all connections.
 #[expect(deprecated, reason = "we do without post-quantum key exchange")]
@@ -34,13 +39,14 @@ pub(crate) fn client_acceptor(
     cert: &Path,
     key: &Path,
     ca: Option<&Path>,
+    suites: &Suites,
 ) -> Result<TlsAcceptor, String> {
     let chain = certificates("--client-tls-cert", cert)?;
     let private = private_key("--client-tls-key", key)?;
 
-    let builder = ServerConfig::builder_with_provider(provider())
+    let builder = ServerConfig::builder_with_provider(suites.provider().into())
         .with_safe_default_protocol_versions()
-        .expect("the provider has suites for TLS 1.2 and 1.3");
+        .expect("each list of suites keeps at least one");
     let builder = match ca {
         None => builder.with_no_client_auth(),
         Some(ca) => builder.with_client_cert_verifier(client_verifier("--client-tls-ca", ca)?),
@@ -80,7 +86,8 @@ pub fn expiry_s(option: &str, path: &Path) -> Option<u64> {
 
 /// Reads the certificates of a file, which must contain at least one.
 pub fn certificates(option: &str, path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
-    let pem = fs::read(path)
+    let pem = fs::File::open(path)
+        .and_then(command_line::decode)
         .map_err(|error| format!("{option}: cannot read {}: {error}", path.display()))?;
     match CertificateDer::pem_slice_iter(&pem).collect::<Result<Vec<_>, _>>() {
         Ok(found) if found.is_empty() => Err(format!(
@@ -94,41 +101,48 @@ pub fn certificates(option: &str, path: &Path) -> Result<Vec<CertificateDer<'sta
 /// Reads a private key from a file that [`secrets::read_private`] accepts.
 pub fn private_key(option: &str, path: &Path) -> Result<PrivateKeyDer<'static>, String> {
     let pem = secrets::read_private(path).map_err(|error| format!("{option}: {error}"))?;
+    let pem = command_line::decode(&pem[..]).unwrap_or(pem);
     // The error of the parser can quote a line of the file.
     PrivateKeyDer::from_pem_slice(&pem).map_err(|_| {
         format!(
-            "{option}: {} does not hold a private key in PEM",
+            "{option}: {} does not hold a private key in PEM, or the key is encrypted",
             path.display()
         )
     })
 }
 
-/// Returns a verifier that accepts clients with a certificate of the CA in the file `path`.
+/// Returns a verifier that accepts clients whose certificate or its CA is in the file `path`.
 pub fn client_verifier(option: &str, path: &Path) -> Result<Arc<dyn ClientCertVerifier>, String> {
-    WebPkiClientVerifier::builder_with_provider(roots(option, path)?, provider())
+    let trusted = certificates(option, path)?;
+    WebPkiClientVerifier::builder_with_provider(roots(option, path, &trusted)?, provider())
         .build()
-        .map(|verifier| Arc::new(ShortChains(verifier)) as _)
+        .map(|inner| Arc::new(Verifier { trusted, inner }) as _)
         .map_err(|error| content_error(option, path, "certificates of a CA", error))
 }
 
-/// Returns a verifier that accepts servers with a certificate of the CA in the file `path`.
+/// Returns a verifier that accepts servers whose certificate or its CA is in the file `path`.
 pub fn server_verifier(option: &str, path: &Path) -> Result<Arc<dyn ServerCertVerifier>, String> {
-    WebPkiServerVerifier::builder_with_provider(roots(option, path)?, provider())
+    let trusted = certificates(option, path)?;
+    WebPkiServerVerifier::builder_with_provider(roots(option, path, &trusted)?, provider())
         .build()
-        .map(|verifier| Arc::new(ShortChains(verifier)) as _)
+        .map(|inner| Arc::new(Verifier { trusted, inner }) as _)
         .map_err(|error| content_error(option, path, "certificates of a CA", error))
 }
 
-fn roots(option: &str, path: &Path) -> Result<Arc<RootCertStore>, String> {
+fn roots(
+    option: &str,
+    path: &Path,
+    trusted: &[CertificateDer<'_>],
+) -> Result<Arc<RootCertStore>, String> {
     let mut roots = RootCertStore::empty();
-    for certificate in certificates(option, path)? {
-        let added = roots.add(certificate);
+    for certificate in trusted {
+        let added = roots.add(certificate.clone());
         added.map_err(|error| content_error(option, path, "certificates of a CA", error))?;
     }
     Ok(Arc::new(roots))
 }
 
-/// Returns the message for a private key that cannot be used with the certificate.
+/// Returns the message for a certificate and a private key that cannot be used together.
 pub fn key_error(error: &rustls::Error, option: &str, cert: &Path, key: &Path) -> String {
     match error {
         rustls::Error::InconsistentKeys(_) => format!(
@@ -136,7 +150,16 @@ pub fn key_error(error: &rustls::Error, option: &str, cert: &Path, key: &Path) -
             key.display(),
             cert.display()
         ),
-        other => content_error(option, key, "a private key that can be used", other),
+        rustls::Error::InvalidCertificate(_) => {
+            let invalid = || format!("is malformed. {}", faults::remedy(None));
+            let why = explain(error, "the file of the CA", None).unwrap_or_else(invalid);
+            format!("the certificate in {} {why}", cert.display())
+        }
+        _ => format!(
+            "{option}: {} holds an unsupported key: only RSA with 2048 to 4096 bits, P-256, P-384 and Ed25519 work. {}",
+            key.display(),
+            faults::remedy(None)
+        ),
     }
 }
 
