@@ -61,6 +61,11 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Compaction fails on {{ $labels.instance }}, so its disk fills up. INFO persistence shows the reason."
+      - alert: KeyproofBackupOverdue
+        expr: time() - max without (instance) (max_over_time(kvs_last_backup_timestamp_seconds[14d]) > 0) > 2 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "The last backup is more than two days old. Check the job that sends BGSAVE, or runs kvs-admin cluster backup."
       - alert: KeyproofClockWrong
         expr: abs(kvs_clock_skew_seconds) > 1
         for: 1m
@@ -146,11 +151,6 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The certificate in {{ $labels.option }} of {{ $labels.instance }} expires within 30 days. Replace it, and restart the node."
-      - alert: KeyproofBackupOverdue
-        expr: time() - max without (instance) (max_over_time(kvs_last_backup_timestamp_seconds[14d]) > 0) > 2 * 86400
-        labels: { severity: warning }
-        annotations:
-          summary: "The last backup of the cluster is more than two days old. Check the job that runs kvs-admin cluster backup."
       - alert: KeyproofRequestQueueFilling
         expr: kvs_queue_bytes{from="clients"} > 0.5 * kvs_queue_limit_bytes
         for: 1m

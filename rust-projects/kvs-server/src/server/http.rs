@@ -4,7 +4,7 @@
 use commands::keyspace;
 use resp_server::http::{Disk, Monitored, Status};
 use resp_server::prometheus::Page;
-use resp_server::{StorageMetrics, values};
+use resp_server::{ServerInfo, StorageMetrics, values};
 use storage::file::{FileSystem, RealFs};
 
 use super::host::ServerHost;
@@ -23,18 +23,29 @@ impl Monitored for ServerHost {
     }
 
     async fn status(&self) -> Status {
-        let state = if self.is_writable() {
-            "serving"
-        } else {
-            "failed"
+        let load = self.clients.stats().load(&storage(self));
+        let state = match &load.capacity {
+            _ if !self.is_writable() => "failed",
+            Some(it) if it.full.is_some() || it.rejecting.is_some() => "full",
+            _ => "serving",
         };
-        Status::of_server(state, Some(self.clients.stats().load(disk(self))))
+        Status::of_server(state, Some(load))
     }
 }
 
-fn disk(host: &ServerHost) -> Option<Disk> {
+fn storage(host: &ServerHost) -> StorageMetrics {
     let space = RealFs.space(&host.config.data_dir);
-    Disk::new(space.total, space.available)
+    // An engine without a memory limit would have to read all records to count them.
+    let memory_limit = host.clients.settings().data().memory_limit;
+    StorageMetrics {
+        memory_limit,
+        records: memory_limit
+            .and_then(|_| keyspace::Footprint::of_engine(host.engine.latest()).ok()),
+        evicted_keys: host.evicted_keys.get(),
+        memory: Some(std::sync::Arc::clone(host.clients.settings().memory())),
+        disk: Disk::new(space.total, space.available),
+        engine: (host.engine_stats)(),
+    }
 }
 
 fn metrics(host: &ServerHost) -> String {
@@ -44,6 +55,7 @@ fn metrics(host: &ServerHost) -> String {
         gauge "kvs_up" "1 if the server works; 0 if it refuses writes because the disk has failed." = u8::from(host.is_writable());
         gauge "kvs_clock_skew_seconds" "Time by which the wall clock is ahead of the server's time; negative if it is behind." = host.clock.skew_ms() as f64 / 1000.0;
         counter "kvs_expired_keys_total" "Expired keys that were removed in the background, or after writes of keys with a TTL." = host.expired_keys.get();
+        gauge "kvs_last_backup_timestamp_seconds" "Time of the last successful SAVE or BGSAVE, in seconds since 1970; 0 if there was none." = host.last_backup_s();
     }
     page.histogram(
         "kvs_sync_duration_seconds",
@@ -51,17 +63,6 @@ fn metrics(host: &ServerHost) -> String {
     )
     .durations(&[], &host.committer.sync_durations);
 
-    // An engine without a memory limit would have to read all records to count them.
-    let memory_limit = host.clients.settings().data().memory_limit;
-    let storage = StorageMetrics {
-        memory_limit,
-        records: memory_limit
-            .and_then(|_| keyspace::Footprint::of_engine(host.engine.latest()).ok()),
-        evicted_keys: host.evicted_keys.get(),
-        memory: Some(std::sync::Arc::clone(host.clients.settings().memory())),
-        disk: disk(host),
-        engine: (host.engine_stats)(),
-    };
-    storage.add_to(&mut page);
+    storage(host).add_to(&mut page);
     page.into_text()
 }

@@ -8,7 +8,7 @@ use crate::harness::{SERVER, on_disk, run, start};
 const CACHE: [&str; 2] = ["--maxmemory=1mb", "--maxmemory-policy=allkeys-lru"];
 
 /// Tries to write `count` values of 100 kB. Returns the number that the server has accepted.
-fn write_values(server: &Server, count: usize) -> usize {
+pub(crate) fn write_values(server: &Server, count: usize) -> usize {
     let value = "x".repeat(100_000);
     let replies = (0..count).map(|key| server.call(&["SET", &key.to_string(), &value]));
     replies.filter(|reply| *reply == Reply::OK).count()

@@ -21,5 +21,6 @@ mod redis_config;
 mod save;
 mod scripts;
 mod session;
+mod status_page;
 mod tour;
 mod waiting;

@@ -14,7 +14,7 @@ use crate::harness::{SERVER, command, on_disk, start_with_password, without_sync
 const ALERTS: &str = include_str!("../../../../packaging/prometheus-alerts.yml");
 const DASHBOARD: &str = include_str!("../../../../packaging/grafana-dashboard.json");
 
-fn metrics_port(server: &Server) -> u16 {
+pub(crate) fn metrics_port(server: &Server) -> u16 {
     let log = server.log();
     let (url, _) = log.split_once("/metrics").unwrap();
     url.rsplit_once(':').unwrap().1.parse().unwrap()
@@ -153,6 +153,17 @@ fn metrics_of_the_dashboard_and_the_alerts_exist() {
 fn metrics_show_the_memory_limit_and_rejected_writes() {
     let (server, _dir) = on_disk(&["--metrics-addr=127.0.0.1:0", "--max-data-size=1mb"]);
     monitoring::check_full_memory(server.addr.port(), metrics_port(&server));
+}
+
+#[test]
+fn metrics_show_the_time_of_the_last_backup() {
+    let (server, _dir) = on_disk(&["--metrics-addr=127.0.0.1:0"]);
+    server.call(&["BGSAVE"]);
+    test_support::wait_until("the metric equals LASTSAVE", || {
+        let (_, page) = http_get(("127.0.0.1", metrics_port(&server)), "/metrics").unwrap();
+        let time = monitoring::Metrics::parse(&page).get("kvs_last_backup_timestamp_seconds");
+        time > 0.0 && server.call(&["LASTSAVE"]) == Reply::Integer(time as i64)
+    });
 }
 
 #[test]

@@ -20,6 +20,7 @@ use crate::metrics::Metrics;
 use crate::node::cluster_state::Shared;
 use crate::node::request_queue::{NodeHandle, Report};
 use crate::node::snapshots::pieces;
+use crate::services::http::survey::encode_capacity;
 use crate::system::now_ms;
 use crate::transport::admin_client::LEADER;
 use crate::transport::peer_protocol::{checked_member, format, number, read_number};
@@ -205,7 +206,7 @@ impl Admin for AdminService {
 
         let metrics = self.inbox.metrics();
         let disk = RealFs.space(&self.data_dir);
-        let redis = metrics.clients.load(None);
+        let redis = metrics.clients.load(&report.storage);
         let view = self.shared.read();
         let status = report.status;
         Ok(Response::new(pb::StatusReply {
@@ -223,6 +224,7 @@ impl Admin for AdminService {
             hash: status.hash,
             requests: redis.requests + metrics.tikv_total(),
             clients: redis.clients,
+            capacity: redis.capacity.map(encode_capacity),
             disk_total_bytes: disk.total,
             disk_available_bytes: disk.available,
             members: members(&report, &view.registry),

@@ -33,8 +33,8 @@ fn running_cluster() -> Cluster {
     cluster
 }
 
-#[test]
-fn rolled_back_node_stops_and_its_peers_report_it() {
+/// Returns a cluster whose node 3 has stopped after a start from an older copy.
+pub(crate) fn cluster_with_untrusted_node_3() -> Cluster {
     let mut cluster = running_cluster();
     copy_directory(&mut cluster, 3);
     cluster.ask(3, &["SET", "new", "value"]);
@@ -43,6 +43,12 @@ fn rolled_back_node_stops_and_its_peers_report_it() {
 
     roll_back(&mut cluster, 3);
     cluster.assert_exits(3, EXIT_FATAL);
+    cluster
+}
+
+#[test]
+fn rolled_back_node_stops_and_its_peers_report_it() {
+    let mut cluster = cluster_with_untrusted_node_3();
     let log = cluster.log(3);
     assert!(log.contains("its data directory is an older copy"), "{log}");
     assert!(log.contains("kvs-admin cluster remove 3"), "{log}");

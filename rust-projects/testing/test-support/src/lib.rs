@@ -27,6 +27,7 @@ mod rpc_proxy;
 mod scenarios;
 pub mod scripts;
 mod server;
+pub mod status_page;
 pub mod tracking;
 pub mod waiting;
 

@@ -10,10 +10,9 @@
 //! ```
 
 use std::cell::RefCell;
-use std::time::Duration;
 
 use bytes::Bytes;
-use executor::{Effects, coarse_time};
+use executor::Effects;
 use resp::Reply;
 use storage::{Batch, Direction, Durability, Entries, Error, KeyRange, Keys, Reader, Result};
 
@@ -21,8 +20,6 @@ use storage::{Batch, Direction, Durability, Entries, Error, KeyRange, Keys, Read
 /// cheaper per request.
 const MAX_OPS: usize = 128;
 const MAX_BYTES: usize = 64 << 10;
-/// Time without a rejection after which a full disk is logged again.
-const DISK_FULL_QUIET_TIME: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]
 pub(super) struct PendingChanges {
@@ -33,8 +30,6 @@ pub(super) struct PendingChanges {
     refused: Vec<(usize, Reply)>,
     /// True once the engine has said that it is poisoned. It rejects all later batches unchanged.
     is_poisoned: bool,
-    /// The [`coarse_time`] at which a full disk has last rejected a write.
-    disk_full_at: Option<Duration>,
     /// The encoded messages of the whole turn, with the indexes of their requests' replies.
     messages: Vec<(Option<usize>, Vec<u8>)>,
 }
@@ -139,9 +134,6 @@ impl PendingChanges {
                 _ => Err(error.clone()),
             };
             if let Err(error) = result {
-                if matches!(error, Error::DiskFull { .. }) {
-                    log_full_disk(&mut self.disk_full_at);
-                }
                 let reply = error_reply(&error, self.is_poisoned);
                 self.refused.push((request.reply_index, reply));
             }
@@ -154,15 +146,6 @@ impl PendingChanges {
         self.batch.clear();
         self.bytes = 0;
         self.requests.clear();
-    }
-}
-
-/// Notes in `last_time` that a full disk has rejected a write, and logs the first of a series.
-fn log_full_disk(last_time: &mut Option<Duration>) {
-    let now = coarse_time();
-    let previous = last_time.replace(now);
-    if previous.is_none_or(|previous| now >= previous + DISK_FULL_QUIET_TIME) {
-        tracing::warn!("the disk is full, so writes are rejected: delete keys or add disk space");
     }
 }
 

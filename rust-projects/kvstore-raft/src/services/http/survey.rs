@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use proto::admin::admin_client::AdminClient;
-use proto::admin::{StatusReply, StatusRequest};
+use proto::admin::{self as pb, StatusReply, StatusRequest};
 use raft::NodeId;
-use resp_server::http::{Disk, Load, Node, Raft};
+use resp_server::http::{Capacity, Disk, Lag, Load, Node, Raft};
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
@@ -39,7 +39,7 @@ impl Survey {
         addresses: &BTreeMap<NodeId, String>,
     ) -> Vec<Node> {
         if authenticator.token().is_none() {
-            return addresses.keys().map(|&id| node(id, None)).collect();
+            return addresses.keys().map(|&id| node(id, &[])).collect();
         }
 
         let State { channels, latest } = &mut *self.0.lock().await;
@@ -55,11 +55,12 @@ impl Survey {
                 .entry(address.clone())
                 .or_insert_with(connect)
                 .clone();
-            questions.spawn(async move { node(id, ask(channel).await.as_ref()) });
+            // Another node may have taken over the address.
+            questions.spawn(async move { ask(channel).await.filter(|reply| reply.node == id) });
         }
 
-        let mut nodes = questions.join_all().await;
-        nodes.sort_by_key(|node| node.id);
+        let replies = Vec::from_iter(questions.join_all().await.into_iter().flatten());
+        let nodes = Vec::from_iter(addresses.keys().map(|&id| node(id, &replies)));
         *latest = Some((Instant::now(), nodes.clone()));
         nodes
     }
@@ -71,22 +72,80 @@ async fn ask(channel: Option<Channel>) -> Option<StatusReply> {
     Some(reply.ok()?.ok()?.into_inner())
 }
 
-fn node(id: NodeId, reply: Option<&StatusReply>) -> Node {
-    // Another node may have taken over the address.
-    let reply = reply.filter(|reply| reply.node == id);
+/// Returns the state of node `id`, given the `replies` of all nodes that have answered.
+fn node(id: NodeId, replies: &[StatusReply]) -> Node {
+    let own = replies.iter().find(|reply| reply.node == id);
+    let evidence = replies
+        .iter()
+        .filter(|_| own.is_none())
+        .find_map(|reply| member(reply, id)?.untrusted.clone());
+    let state = match (own, &evidence) {
+        (Some(own), _) => &own.role,
+        (None, Some(_)) => "untrusted",
+        (None, None) => "unreachable",
+    };
+
     Node {
         id,
-        state: reply.map_or("unreachable", |reply| &reply.role).to_owned(),
-        raft: reply.map(|reply| Raft {
-            term: reply.term,
-            last: reply.last,
-            committed: reply.committed,
-            applied: reply.applied,
+        state: state.to_owned(),
+        raft: own.map(|own| Raft {
+            term: own.term,
+            last: own.last,
+            committed: own.committed,
+            applied: own.applied,
         }),
-        load: reply.map(|reply| Load {
-            requests: reply.requests,
-            clients: reply.clients,
-            disk: Disk::new(reply.disk_total_bytes, reply.disk_available_bytes),
+        load: own.map(|own| Load {
+            requests: own.requests,
+            clients: own.clients,
+            disk: Disk::new(own.disk_total_bytes, own.disk_available_bytes),
+            capacity: own.capacity.clone().map(decode_capacity),
         }),
+        // The leader still counts the entries that an untrusted node has lost.
+        lag: lag(id, own, replies).filter(|_| evidence.is_none()),
+        evidence,
+    }
+}
+
+fn lag(id: NodeId, own: Option<&StatusReply>, replies: &[StatusReply]) -> Option<Lag> {
+    let leaders = replies.iter().filter(|reply| reply.node == reply.leader);
+    let leader = leaders.max_by_key(|reply| reply.term)?;
+    let known = member(leader, id).filter(|_| id != leader.node)?;
+
+    let acknowledged = (known.matched > 0).then_some(known.matched);
+    let position = own.map(|own| own.applied).or(acknowledged);
+    Some(Lag {
+        entries: position.map(|index| leader.committed.saturating_sub(index)),
+        silent_ms: known.silent_ms,
+    })
+}
+
+/// Returns what the sender of `reply` knows about node `id`.
+fn member(reply: &StatusReply, id: NodeId) -> Option<&pb::Member> {
+    reply.members.iter().find(|member| member.node == id)
+}
+
+pub(crate) fn encode_capacity(capacity: Capacity) -> pb::Capacity {
+    pb::Capacity {
+        memory_bytes: capacity.memory_bytes,
+        memory_limit_bytes: capacity.memory_limit_bytes,
+        data_bytes: capacity.data_bytes,
+        data_limit_bytes: capacity.data_limit_bytes,
+        rejected_writes: capacity.rejected_writes,
+        evicted_keys: capacity.evicted_keys,
+        full: capacity.full,
+        rejecting: capacity.rejecting,
+    }
+}
+
+fn decode_capacity(capacity: pb::Capacity) -> Capacity {
+    Capacity {
+        memory_bytes: capacity.memory_bytes,
+        memory_limit_bytes: capacity.memory_limit_bytes,
+        data_bytes: capacity.data_bytes,
+        data_limit_bytes: capacity.data_limit_bytes,
+        rejected_writes: capacity.rejected_writes,
+        evicted_keys: capacity.evicted_keys,
+        full: capacity.full,
+        rejecting: capacity.rejecting,
     }
 }

@@ -63,6 +63,7 @@ mod loading;
 mod output;
 mod pipeline;
 mod records;
+mod rejections;
 mod requests;
 mod resident_memory;
 mod runtime;
@@ -72,6 +73,7 @@ mod session;
 mod settings;
 mod state;
 mod stats;
+mod storage_metrics;
 #[cfg(test)]
 mod tests;
 pub mod unfinished_copy;
@@ -96,7 +98,8 @@ pub use server::{Server, StartError};
 pub use session::{Endpoint, ServerInfo, Topology};
 pub use settings::Settings;
 pub use state::Session;
-pub use stats::{Stats, StorageMetrics};
+pub use stats::Stats;
+pub use storage_metrics::StorageMetrics;
 
 /// Parses an argument of a request.
 fn parse<T: FromStr>(argument: &[u8]) -> Option<T> {

@@ -6,17 +6,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
-use commands::eviction::MemoryLimit;
-use commands::keyspace::Footprint;
-use commands::{CommandId, OUT_OF_MEMORY, lookups};
+use commands::{CommandId, lookups};
 use parking_lot::Mutex;
-use storage::kvs;
-use storage::pool::{MemoryPool, Part};
 
-use crate::http::{Disk, Load};
+use crate::http::Load;
 use crate::prometheus::{Counter, Page};
+use crate::rejections::{Rejections, Shortage};
 use crate::runtime::process::Usage;
-use crate::tls;
+use crate::{StorageMetrics, tls};
 
 /// Number of days before the expiry of a certificate from which the server warns.
 const CERTIFICATE_WARNING_DAYS: u64 = 30;
@@ -46,10 +43,7 @@ pub struct Stats {
     /// Number of connections closed because the client sent invalid RESP or exceeded a limit.
     pub protocol_errors: AtomicU64,
     pub(crate) auth_failures: AtomicU64,
-    /// Number of requests rejected at the memory limit.
-    out_of_memory: Counter,
-    /// Number of requests rejected because a disk was full.
-    disk_full: Counter,
+    rejections: Rejections,
     /// Number of entries that were added to the slow log.
     pub(crate) slow_commands: AtomicU64,
     pub(crate) rates: Mutex<Rates>,
@@ -120,12 +114,13 @@ impl Stats {
         self.bytes_out.fetch_add(bytes as u64, Relaxed);
     }
 
-    /// Returns the figures for the status page, for a server whose data is on `disk`.
-    pub fn load(&self, disk: Option<Disk>) -> Load {
+    /// Returns the figures for the status page.
+    pub fn load(&self, storage: &StorageMetrics) -> Load {
         Load {
             requests: self.commands.total_calls(),
             clients: self.connected.load(Relaxed) as u64,
-            disk,
+            disk: storage.disk,
+            capacity: Some(storage.capacity(&self.rejections)),
         }
     }
 
@@ -149,12 +144,13 @@ impl Stats {
             counter "kvs_slow_commands_total" "Commands that took at least slowlog-log-slower-than." = self.slow_commands.load(Relaxed);
         }
 
+        let rejected = |shortage| self.rejections.count(shortage) as f64;
         page.counter(
             "kvs_writes_rejected_total",
             "Redis requests rejected for lack of memory or disk space.",
         )
-        .series(&[("reason", "memory")], self.out_of_memory.get() as f64)
-        .series(&[("reason", "disk")], self.disk_full.get() as f64);
+        .series(&[("reason", "memory")], rejected(Shortage::Memory))
+        .series(&[("reason", "disk")], rejected(Shortage::Disk));
 
         let commands = page.counter("kvs_commands_total", "Redis commands, by name.");
         for CommandUsage { name, calls, .. } in self.commands.used() {
@@ -177,16 +173,13 @@ impl Stats {
         }
     }
 
-    /// Counts an error reply. The text is all that a follower learns about the leader's decision to
-    /// reject a write, and a transaction or a script may have added to it.
+    /// Counts an error reply.
     #[cold]
     pub(crate) fn count_error(&self, message: &str) {
         self.errors.lock().add(message);
 
-        if message.contains(OUT_OF_MEMORY) {
-            self.out_of_memory.inc();
-        } else if message.starts_with("ERR disk full") {
-            self.disk_full.inc();
+        if let Some(shortage) = Shortage::of_error(message) {
+            self.rejections.add(shortage);
         }
     }
 
@@ -256,62 +249,6 @@ impl Stats {
         }
         *self.errors.lock() = Errors::default();
         lookups::reset();
-    }
-}
-
-/// The use of memory and disk by a server's data. A field is `None` if it cannot be measured.
-#[derive(Debug, Clone, Default)]
-pub struct StorageMetrics {
-    /// The current memory limit.
-    pub memory_limit: Option<MemoryLimit>,
-    /// The records of the data.
-    pub records: Option<Footprint>,
-    /// Number of keys that this process has evicted.
-    pub evicted_keys: u64,
-    /// The memory that the parts of the server share.
-    pub memory: Option<Arc<MemoryPool>>,
-    /// The file system of the data directory.
-    pub disk: Option<Disk>,
-    /// The statistics of the engine `kvs`.
-    pub engine: Option<kvs::Stats>,
-}
-
-impl StorageMetrics {
-    /// Adds the known values to `page`.
-    pub fn add_to(&self, page: &mut Page) {
-        if let (Some(limit), Some(records)) = (self.memory_limit, self.records) {
-            crate::values! { page;
-                gauge "kvs_memory_limit_bytes" "The memory budget: the setting maxmemory, but at most the memory of the container or the machine." = limit.budget_bytes;
-                gauge "kvs_memory_charged_bytes" "The part of the budget that the keys take. At the limit, the server rejects or evicts." = limit.share_of_budget(&records);
-                gauge "kvs_data_size_bytes" "Size of the keys and values, as the setting max-data-size counts it." = records.data_bytes();
-                gauge "kvs_data_size_limit_bytes" "The limit that the setting max-data-size gives; 0 for no limit." = if limit.max.data == u64::MAX { 0 } else { limit.max.data };
-                gauge "kvs_memory_eviction_enabled" "1 if the server has an eviction policy and a limit for it; 0 if it only rejects writes." = u8::from(limit.evicts());
-                counter "kvs_evicted_keys_total" "Keys that the eviction policy has removed; in a cluster, only the leader counts them." = self.evicted_keys;
-            }
-        }
-        if let Some(memory) = &self.memory {
-            let allocated = page.gauge(
-                "kvs_memory_allocated_bytes",
-                "Memory that each part of the server has allocated.",
-            );
-            for part in Part::ALL {
-                allocated.series(&[("part", part.name())], memory.used(part) as f64);
-            }
-        }
-        if let Some(disk) = &self.disk {
-            crate::values! { page;
-                gauge "kvs_disk_size_bytes" "Size of the file system of the data directory." = disk.total_bytes;
-                gauge "kvs_disk_available_bytes" "Free space in the file system of the data directory." = disk.available_bytes;
-            }
-        }
-        if let Some(engine) = &self.engine {
-            crate::values! { page;
-                gauge "kvs_storage_size_bytes" "Size of the data in the files of the engine." = engine.disk_bytes;
-                gauge "kvs_storage_live_bytes" "Size of the data that is not overwritten or deleted." = engine.live_bytes;
-                gauge "kvs_storage_deleted_key_bytes" "Memory of the deleted keys that wait for compaction." = engine.deleted_key_bytes;
-                gauge "kvs_storage_maintenance_failing" "1 while compaction fails." = u8::from(engine.maintenance_error.is_some());
-            }
-        }
     }
 }
 

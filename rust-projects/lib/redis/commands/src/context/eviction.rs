@@ -226,6 +226,33 @@ impl MemoryLimit {
         self.share_of_budget(records).max(for_data)
     }
 
+    /// Returns the limit of which `records` take the larger fraction.
+    pub fn nearer(&self, records: &Footprint) -> LimitKind {
+        let (used, max) = (self.size(records), self.max);
+        let product = |a, b| u128::from(a) * u128::from(b);
+        if max.data != u64::MAX && product(used.data, max.memory) >= product(used.memory, max.data)
+        {
+            LimitKind::Data
+        } else {
+            LimitKind::Memory
+        }
+    }
+
+    /// Returns true if `records` exceed a limit, and eviction cannot change that.
+    pub fn rejects_writes(&self, records: &Footprint) -> bool {
+        let has_victims = match self.policy {
+            Policy::NoEviction => false,
+            Policy::AllKeysLru => true,
+            Policy::VolatileLru | Policy::VolatileTtl => records.expiries.keys > 0,
+        };
+        let excess = self.size(records).minus(self.max);
+        if has_victims {
+            excess.memory > 0 && !self.is_budget_chosen
+        } else {
+            excess != Size::default()
+        }
+    }
+
     /// Returns true if the policy removes keys at one of the limits.
     pub fn evicts(&self) -> bool {
         self.policy != Policy::NoEviction && (self.is_budget_chosen || self.max.data != u64::MAX)

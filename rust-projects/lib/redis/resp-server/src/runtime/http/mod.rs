@@ -25,7 +25,7 @@ use tokio::task::JoinHandle;
 use tokio::time;
 
 use crate::prometheus;
-pub use status::{Disk, Load, Node, Raft, Status};
+pub use status::{Capacity, Disk, Lag, Load, Node, Raft, Status};
 use web_page::WEB_PAGE_REFUSAL;
 pub use web_page::is_from_web_page;
 

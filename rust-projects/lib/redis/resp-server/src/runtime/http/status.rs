@@ -18,8 +18,8 @@ impl Status {
         let node = Node {
             id: 1,
             state: state.to_owned(),
-            raft: None,
             load,
+            ..Node::default()
         };
         Self {
             cluster: None,
@@ -33,17 +33,31 @@ impl Status {
 }
 
 /// The state of one node.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Default, Serialize)]
 pub struct Node {
     /// The value of `--id`.
     pub id: u64,
-    /// In a cluster, a role such as `leader`, or `unreachable`. For a single server, `loading`,
-    /// `serving` or `failed`.
+    /// In a cluster, a role such as `leader`, `unreachable` or `untrusted`. For a single server,
+    /// `loading`, `serving`, `full` or `failed`.
     pub state: String,
     /// `None` for a single server and for a node that does not answer.
     pub raft: Option<Raft>,
     /// `None` for a node that does not answer.
     pub load: Option<Load>,
+    /// `None` for a single server, for the leader, and while no leader answers.
+    pub lag: Option<Lag>,
+    /// The reason why an `untrusted` node has stopped.
+    pub evidence: Option<String>,
+}
+
+/// The distance between a node and its leader.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub struct Lag {
+    /// Number of committed entries that the node has not applied or, if it does not answer, not
+    /// acknowledged; `None` if the leader does not know its log.
+    pub entries: Option<u64>,
+    /// Time since the leader has last heard from the node, in milliseconds.
+    pub silent_ms: u64,
 }
 
 /// A node's term and its positions in the Raft log.
@@ -60,7 +74,7 @@ pub struct Raft {
 }
 
 /// The use that clients make of a node.
-#[derive(Clone, Copy, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize)]
 pub struct Load {
     /// Number of Redis commands and TiKV requests since the start. The page computes the rate.
     pub requests: u64,
@@ -68,6 +82,30 @@ pub struct Load {
     pub clients: u64,
     /// `None` if the node has no data directory, or the size is unknown.
     pub disk: Option<Disk>,
+    /// `None` if the node's release does not report it.
+    pub capacity: Option<Capacity>,
+}
+
+/// A node's use of its limits, and what it has done at them.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Capacity {
+    /// The part of the memory budget that the keys take.
+    pub memory_bytes: u64,
+    /// The memory budget; 0 if the engine does not measure its data.
+    pub memory_limit_bytes: u64,
+    /// The size of the data, as `max-data-size` counts it.
+    pub data_bytes: u64,
+    /// 0 for no limit.
+    pub data_limit_bytes: u64,
+    /// Number of writes of the node's Redis clients that were rejected for lack of room.
+    pub rejected_writes: u64,
+    /// Number of keys that the node has evicted since its start.
+    pub evicted_keys: u64,
+    /// The resource that leaves no room for new data: `memory`, `data` or `disk`.
+    pub full: Option<String>,
+    /// The resource for which a write was rejected in the last seconds. In a cluster, it may be
+    /// that of another node.
+    pub rejecting: Option<String>,
 }
 
 /// The file system of a data directory.
