@@ -228,3 +228,24 @@ fn server_answers_and_stops_while_it_opens_its_data() {
     );
     assert!(server.terminate().unwrap().success());
 }
+
+#[test]
+#[ignore = "needs setpriv"]
+fn closed_working_directory_is_reported() {
+    test_support::require("setpriv");
+    for data_dir in [".", "data", "data/nested"] {
+        let dir = tempfile::tempdir().unwrap();
+        // Root must give up its capabilities, which open every directory.
+        let script = r#"chmod 0 . && [ "$(id -u)" = 0 ] && set -- setpriv --bounding-set=-all "$@"
+            exec "$@" --addr=127.0.0.1:0"#;
+        let mut shell = crate::harness::command("sh", dir.path(), "-c");
+        shell.args([script, "sh", crate::harness::SERVER, "--data-dir", data_dir]);
+        let output = shell.output().unwrap();
+
+        let message = test_support::stderr(&output);
+        assert_eq!(output.status.code(), Some(1), "{message}");
+        assert!(message.contains("permission denied for user"), "{message}");
+        let open = std::os::unix::fs::PermissionsExt::from_mode(0o700);
+        std::fs::set_permissions(dir.path(), open).unwrap();
+    }
+}

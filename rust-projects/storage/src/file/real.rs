@@ -394,16 +394,24 @@ impl FileSystem for RealFs {
     }
 
     fn create_dir_all(&self, dir: &Path) -> Result<()> {
-        if dir.is_dir() {
-            return Ok(());
+        match dir.metadata() {
+            Ok(metadata) if metadata.is_dir() => return Ok(()),
+            Err(source) if source.kind() == io::ErrorKind::PermissionDenied => {
+                let user = rustix::process::geteuid().as_raw();
+                let why = format!(
+                    "permission denied for user {user}; give this user access to the directory and its parents, or choose another directory"
+                );
+                return Err(Error::io("use", dir, io::Error::new(source.kind(), why)));
+            }
+            _ => {}
         }
 
         let parent = match dir.parent() {
+            // The working directory has no parent in the path, and cannot be created.
             Some(parent) if parent.as_os_str().is_empty() => Path::new("."),
-            Some(parent) => parent,
+            Some(parent) => self.create_dir_all(parent).map(|()| parent)?,
             None => return Ok(()),
         };
-        self.create_dir_all(parent)?;
 
         match fs::DirBuilder::new().mode(0o700).create(dir) {
             Err(source) if source.kind() != io::ErrorKind::AlreadyExists => {
