@@ -366,6 +366,12 @@ pub(crate) fn xsetid(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -
         return refuse(NO_SUCH_KEY);
     }
 
+    // A group may have passed the deleted entry, and would skip a new one with a smaller id.
+    if last_id < stream.max_deleted_id()? {
+        return refuse(
+            "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id",
+        );
+    }
     let later = stream.entries(last_id.above(), Direction::Forward).next();
     if later.transpose()?.is_some() {
         return refuse("ERR The ID specified in XSETID is smaller than the target stream top item");

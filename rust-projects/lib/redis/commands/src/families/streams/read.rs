@@ -80,10 +80,15 @@ impl<'a> Read<'a> {
         };
 
         if streams.len() % 2 == 1 {
-            return refuse(
-                "ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be \
-                 specified.",
-            );
+            let (command, newest) = if has_group {
+                ("xreadgroup", '>')
+            } else {
+                ("xread", '$')
+            };
+            return Err(super::error(format!(
+                "ERR Unbalanced '{command}' list of streams: for each stream key an ID or \
+                 '{newest}' must be specified."
+            )));
         }
         if has_group && read.member.is_none() {
             return refuse("ERR Missing GROUP option for XREADGROUP");
