@@ -27,6 +27,15 @@ local function safe_pcall(...)
   return after_pcall(pcall(...))
 end
 
+-- As in Redis, only `pcall` turns an error with a code into its text. `xpcall` and coroutines get a table.
+local function with_error_table(is_ok, ...)
+  if is_ok then return true, ... end
+  local problem = ...
+  local message, has_code = host.catch(problem)
+  if type(problem) == "table" then return false, problem end
+  return false, has_code and { err = message } or message
+end
+
 local function after_xpcall(handler, is_ok, ...)
   if is_ok then return true, ... end
   return false, (select(2, safe_pcall(handler, ...)))
@@ -34,7 +43,7 @@ end
 
 -- Lua's xpcall would call the handler for the time limit's error, and would not check the time in the handler.
 local function safe_xpcall(body, handler)
-  return after_xpcall(handler, safe_pcall(body))
+  return after_xpcall(handler, with_error_table(pcall(body)))
 end
 
 -- Coroutines ---------------------------------------------------------------------------------------------------------
@@ -63,7 +72,7 @@ function coroutine.resume(thread, ...)
   if state ~= "suspended" then return false, "cannot resume " .. state .. " coroutine" end
   -- Each coroutine counts its own instructions, so many short ones would never check the time.
   host.check_time()
-  return after_pcall(resume(thread, { count = select("#", ...), ... }))
+  return with_error_table(resume(thread, { count = select("#", ...), ... }))
 end
 
 local function raise_failure(is_ok, ...)
