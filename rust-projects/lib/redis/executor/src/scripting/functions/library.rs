@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use mlua::{Lua, LuaString, MultiValue, Table, Value};
 
+use super::bytecode::Prototype;
 use super::catalog::StoredFunction;
+use super::counters;
 use crate::scripting::convert::truncated_text;
 use crate::scripting::limits::ITEM_BYTES;
 use crate::scripting::sandbox::{Sandbox, error_reply};
@@ -33,8 +35,16 @@ impl Library {
     pub(super) fn load(code: Bytes, sandbox: &Sandbox, free_bytes: &mut usize) -> Result<Self> {
         let (name, script) = parse(code.clone())?;
 
+        let compiled = sandbox.compile(&script)?;
+        if let Some((variable, line)) = counters::find(&Prototype::parse(&compiled.dump(false))) {
+            let variable = truncated_text(variable.as_bytes());
+            return refuse(format!(
+                "ERR line {line} counts in the library variable '{variable}', but each call starts with its initial value: keep the count in a key, or reset the variable at the start of the function"
+            ));
+        }
+
         let mut functions = BTreeMap::new();
-        sandbox.register_functions(sandbox.compile(&script)?, |lua, args| {
+        sandbox.register_functions(compiled, |lua, args| {
             let registration = Registration::parse(lua, args)?;
             let function = registration.finish(&name, &script, functions.len())?;
 

@@ -7,9 +7,11 @@
 //! registered. So the variables of a library begin anew with each call. Otherwise they would carry
 //! data between users, would keep the effects of calls that were undone, and would differ between
 //! servers. The sandbox keeps only compiled code. It finds this code by the hash in the function's
-//! record, so it cannot use an outdated version.
+//! record, so it cannot use an outdated version. A library with [`counters`] is refused.
 
+mod bytecode;
 mod catalog;
+mod counters;
 mod library;
 
 use std::time::Duration;

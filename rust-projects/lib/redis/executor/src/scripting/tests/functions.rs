@@ -24,7 +24,7 @@ fn call_leaves_nothing_for_the_next_call() {
         local count, list, api = 0, {}, redis
         redis.register_function('change', function()
             local seen = {count, #list, rawget(_G, 'x') or 0, rawget(api, 'x') or 0, cjson.encode(0.25)}
-            count, list[#list + 1] = count + 1, 1
+            count, list[#list + 1] = 1, 1
             rawset(_G, 'x', 1) rawset(api, 'x', 1) cjson.encode_number_precision(1)
             return seen
         end)";
@@ -32,6 +32,56 @@ fn call_leaves_nothing_for_the_next_call() {
 
     for _ in 0..2 {
         assert_eq!(fcall(&store, "change"), "*5 :0 :0 :0 :0 $4 0.25");
+    }
+}
+
+/// Loads a library with the variable `n`, the code `top` and a function that executes `body`.
+fn load_with_variable(top: &str, body: &str) -> String {
+    let code = format!(
+        "#!lua name=a\nlocal step, n = 1, 0 {top}\nredis.register_function('f', function() {body} end)"
+    );
+    load(&Store::new(stopped_clock), &code)
+}
+
+#[test]
+fn library_that_counts_across_calls_is_refused() {
+    for (top, body, line) in [
+        ("", "n = n + 1 return n", 3),
+        ("", "n = 1 + n", 3),
+        ("", "n = (n + step) % 4", 3),
+        ("", "n = n .. 'x' .. 'y'", 3),
+        ("", "local next = n + 1 n = next", 3),
+        ("", "pcall(function() n = n - 0.5 end)", 3),
+        (
+            "local function id() n = n + 1 return n end",
+            "return id()",
+            2,
+        ),
+    ] {
+        let reply = load_with_variable(top, body);
+        let expected = format!("-ERR line {line} counts in the library variable 'n'");
+        assert!(reply.starts_with(&expected), "{body}: {reply}");
+    }
+}
+
+#[test]
+fn library_may_use_its_variables_within_a_call() {
+    let long_list = format!("local list = {{a = true, {}}}", "1,".repeat(28_000));
+    for (top, body) in [
+        ("", "n = 0 for _ = 1, 3 do n = n + 1 end"),
+        ("", "n = n + 1 n = n - 1"),
+        ("", "n = step + 1"),
+        ("", "local n = 0 pcall(function() n = n + 1 end)"),
+        ("local json", "json = json or cjson"),
+        ("local cache = {}", "cache.a = 1"),
+        ("n = n + 1", "return n"),
+        (
+            "local function id() n = n + 1 return n end local A = id()",
+            "return A",
+        ),
+        (&long_list, "return #list"),
+    ] {
+        assert_eq!(load_with_variable(top, body), "$1 a", "{body}");
     }
 }
 
