@@ -81,6 +81,10 @@ fn checkpoint(client: &mut Connection) -> Result<(), String> {
         Reply::Error(text) if text.starts_with("NOAUTH") => {
             Err("it needs a password; pass --password-file".to_owned())
         }
+        Reply::Error(text) if text.starts_with("ERR unknown command") => Err(
+            "it lacks the command SAVE: restart it with this release, and without `rename-command SAVE`"
+                .to_owned(),
+        ),
         Reply::Error(text) => Err(text.into_owned()),
         _ => Ok(()),
     }

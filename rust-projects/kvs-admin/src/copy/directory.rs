@@ -91,7 +91,9 @@ impl<'a> Directory<'a> {
     /// Fails if the end of this copy would hide that another one is unfinished.
     pub(super) fn refuse_other_copy(&self) -> Result<(), Failure> {
         match &self.unfinished {
-            Some(other) if self.options.pattern.is_none() && !self.has_same_copy() => {
+            Some(other)
+                if self.options.pattern.is_none() && !other.is_empty() && !self.has_same_copy() =>
+            {
                 Err(Failure::Copy(format!(
                     "{} contains an unfinished copy ({}): repeat it, or give it up by deleting {}",
                     self.path.display(),
@@ -111,10 +113,14 @@ impl<'a> Directory<'a> {
         }
         RealFs.create_own_dir(self.path)?;
 
-        // The file counts even if a full disk leaves it empty.
-        let path = self.path.join(FILE_NAME);
-        let written = fs::File::create(&path).and_then(|mut file| {
-            file.write_all(self.description().as_bytes())?;
+        // The file counts even if a full disk leaves it empty. It is empty only before the first
+        // write of any copy, so an earlier description is overwritten in place.
+        let (path, description) = (self.path.join(FILE_NAME), self.description());
+        let mut options = fs::File::options();
+        let file = options.write(true).create(true).truncate(false).open(&path);
+        let written = file.and_then(|mut file| {
+            file.write_all(description.as_bytes())?;
+            file.set_len(description.len() as u64)?;
             file.sync_all()
         });
         written.map_err(Failure::io("write", &path))?;

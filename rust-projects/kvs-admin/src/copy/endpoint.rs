@@ -16,7 +16,7 @@ use resp_server::connect::Credentials;
 use resp_server::unfinished_copy::MARKER_KEY;
 use storage::file::RealFs;
 use storage::kvs::{self, LogEngine};
-use storage::{Batch, Engine, Identity, Limits, Reader, SyncPolicy};
+use storage::{Batch, Engine, Identity, Limits, MemoryEngine, Reader, SyncPolicy};
 use storage_tikv::{CachedView, Location, TikvEngine, Timestamp, View};
 
 use super::json_file::{JsonReader, STANDARD_STREAM};
@@ -466,6 +466,17 @@ impl OpenEndpoint {
         }
         Ok(replies)
     }
+}
+
+/// Returns the error with which keyproof would refuse to load the library `code`.
+pub(super) fn library_error(code: &Bytes) -> Result<Option<String>, Failure> {
+    let load = vec!["FUNCTION".into(), "LOAD".into(), code.clone()];
+    let (engine, local) = (MemoryEngine::default(), LocalState::default());
+    let reply = execute(&engine, None, StoreTime::default(), &local, &[load])?;
+    Ok(match reply::items(&reply) {
+        Ok([Reply::Error(why)]) => Some(why.to_string()),
+        _ => None,
+    })
 }
 
 /// Does the work of a server for one transaction. Reads `cluster_view`, if there is one, in

@@ -25,6 +25,7 @@ const COMMAND_BYTES: usize = 256;
 pub(super) enum Loss {
     Users,
     Functions,
+    UnsupportedLibrary,
     FieldTtls,
     MemberTtls,
     EvictionProtection,
@@ -44,6 +45,7 @@ impl Loss {
             Self::Users => "ACL users, which you must create again with ACL SETUSER",
             Self::FieldTtls => "hashes whose fields lose their TTLs, and then never expire",
             Self::Functions => "stored functions, which an RDB file would keep",
+            Self::UnsupportedLibrary => "libraries of functions that keyproof cannot load",
             Self::MemberTtls => "sets whose members lose their TTLs, and then never expire",
             Self::EvictionProtection => {
                 "keys that lose the protection of BLESS, and can then be evicted"

@@ -68,8 +68,13 @@ impl Survey {
         let mut losses = later_writes(&options.from, source);
         let mut libraries = Vec::new();
         if options.pattern.is_none() {
-            add_users(source, target, &mut losses)?;
             libraries = source.libraries()?;
+            let is_for_redis = matches!(options.to, Endpoint::Rdb(_))
+                || matches!(&target, Some(OpenEndpoint::Server(it)) if !it.is_keyproof());
+            if !is_for_redis {
+                libraries = loadable(libraries, &mut losses)?;
+            }
+            add_users(source, target, &mut losses)?;
         }
         if !losses.is_empty() && !options.accept_losses {
             losses.announce();
@@ -152,6 +157,26 @@ fn later_writes(from: &Endpoint, source: &OpenEndpoint) -> Losses {
         losses.add(Loss::StaleReplica, from.to_string().into());
     }
     losses
+}
+
+/// Returns the `libraries` that keyproof can load, and adds the others to `losses`.
+fn loadable(libraries: Vec<Bytes>, losses: &mut Losses) -> Result<Vec<Bytes>, Failure> {
+    let mut loadable = Vec::new();
+    for code in libraries {
+        let Some(why) = endpoint::library_error(&code)? else {
+            loadable.push(code);
+            continue;
+        };
+        let name = library_name(&code);
+        command_line::print_to_stderr(format_args!("kvs-admin: {}: {why}", name.escape_ascii()));
+        losses.add(Loss::UnsupportedLibrary, name);
+    }
+    Ok(loadable)
+}
+
+/// Returns the first line of a library, which has its name.
+fn library_name(code: &Bytes) -> Bytes {
+    code.slice_ref(code.split(|&byte| byte == b'\n').next().unwrap_or_default())
 }
 
 /// Adds the ACL users of `source` to `losses`, unless `target` has users with these names.

@@ -51,6 +51,7 @@ pub(super) struct Server {
     connection: Connection,
     /// The numbers of the databases above 15 that have keys.
     high_databases: Vec<u64>,
+    is_keyproof: bool,
     is_stale_replica: bool,
     /// True if BLESS protects any key.
     has_protected_keys: bool,
@@ -64,6 +65,7 @@ impl Server {
             addr: addr.to_owned(),
             connection: connect(addr, None, credentials, REPLY_TIMEOUT)?,
             high_databases: Vec::new(),
+            is_keyproof: false,
             is_stale_replica: false,
             has_protected_keys: false,
             has_search_module: false,
@@ -81,7 +83,8 @@ impl Server {
 
         let info = String::from_utf8_lossy(&info);
         let has_line = |text| info.lines().any(|line| line == text);
-        if has_line("cluster_enabled:1") && !has_line("server_name:keyproof") {
+        server.is_keyproof = has_line("server_name:keyproof");
+        if has_line("cluster_enabled:1") && !server.is_keyproof {
             return Err(Failure::Copy(format!(
                 "{addr} is one node of a Redis Cluster, and has only some of its keys. To copy from a cluster, save an RDB file on each master, and copy the files one by one with --replace"
             )));
@@ -100,6 +103,11 @@ impl Server {
         server.has_protected_keys = has_start("blessed_keys:") && !has_line("blessed_keys:0");
         server.has_search_module = has_start("module:name=search,");
         Ok(server)
+    }
+
+    /// Returns false for Redis and Valkey.
+    pub(super) fn is_keyproof(&self) -> bool {
+        self.is_keyproof
     }
 
     /// Returns true for a replica that is not connected to its primary.

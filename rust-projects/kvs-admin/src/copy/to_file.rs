@@ -9,7 +9,7 @@ use super::endpoint::{OpenEndpoint, wall_ms};
 use super::json_file::{self, FAILURE_LINE};
 use super::losses::{Loss, SizeLimits};
 use super::rdb_file::RdbFile;
-use super::{Options, Report, Survey, directory, json, later_writes, no_keys};
+use super::{Options, Report, Survey, directory, json, later_writes, library_name, no_keys};
 use crate::backup::write_file;
 use crate::failure::Failure;
 use crate::progress::Progress;
@@ -135,9 +135,4 @@ fn refuse_existing(options: &Options, path: &Path) -> Result<(), Failure> {
         )));
     }
     Ok(())
-}
-
-/// Returns the first line of a library, which has its name.
-fn library_name(code: &bytes::Bytes) -> bytes::Bytes {
-    code.slice_ref(code.split(|&byte| byte == b'\n').next().unwrap_or_default())
 }

@@ -119,6 +119,8 @@ impl Plan {
             target.write_records(&replaced.users)?;
         }
 
+        // The target may refuse a library, and must then go on serving its clients.
+        load_missing(&survey.libraries, &mut target)?;
         if !options.replace {
             let marker = Marker {
                 from: options.from.identity(),
@@ -128,7 +130,6 @@ impl Plan {
             let marker = serde_json::to_vec(&marker).expect("a marker is valid JSON");
             target.execute(&[vec!["SET".into(), MARKER_KEY.into(), marker.into()]])?;
         }
-        load_missing(&survey.libraries, &mut target)?;
 
         let inventory = &mut survey.inventory;
         if self.is_resumed {

@@ -728,8 +728,32 @@ fn resumed_copy_replaces_partial_keys_and_finds_extra_ones() {
     };
     assert!(stderr(&resume()).contains(r#""extra" in database 0 differs"#));
 
-    ask(addr.port(), &["DEL", "extra"]);
+    let mut operator = test_support::connect(addr.port());
+    call(&mut operator, &["GET", "keyproof:copy"]);
+    call(&mut operator, &["DEL", "extra"]);
     assert_eq!(report(&resume())["was_resumed"], true);
     assert_eq!(ask(addr.port(), &["LLEN", "list"]), Reply::Integer(16));
     runtime.shutdown_background();
+}
+
+#[test]
+fn library_that_cannot_be_loaded_is_a_listed_loss() {
+    const COUNTER: &str = "#!lua name=counter\nlocal n = 0
+        redis.register_function('next', function() n = n + 1 return n end)";
+    let dir = tempfile::tempdir().unwrap();
+    let path = |name: &str| dir.path().join(name).display().to_string();
+    let file = rdb::Writer::new(Vec::new(), 1, &[COUNTER.into(), LIBRARY.into()]).unwrap();
+    std::fs::write(path("redis.rdb"), file.finish().unwrap()).unwrap();
+
+    let mut to_store = copy(&path("redis.rdb"), &path("data"));
+    let refusal = stderr(&to_store.output().unwrap());
+    assert!(refusal.contains("Nothing was written"), "{refusal}");
+    assert!(refusal.contains("name=counter"), "{refusal}");
+
+    let accepted = report(&to_store.arg("--accept-losses").output().unwrap());
+    assert_eq!(loss_kinds(&accepted), ["unsupported_library"]);
+    assert_eq!(accepted["libraries"], 1);
+
+    let to_file = copy(&path("redis.rdb"), &path("again.rdb")).output();
+    assert_eq!(report(&to_file.unwrap())["libraries"], 2);
 }

@@ -11,3 +11,4 @@ mod json_lines;
 mod kubernetes;
 mod moving_in;
 mod support;
+mod unfinished;

@@ -4,7 +4,7 @@
 use commands::keyspace;
 use resp_server::http::{Disk, Monitored, Status};
 use resp_server::prometheus::Page;
-use resp_server::{ServerInfo, StorageMetrics, values};
+use resp_server::{StorageMetrics, values};
 use storage::file::{FileSystem, RealFs};
 
 use super::host::ServerHost;
@@ -16,7 +16,7 @@ impl Monitored for ServerHost {
 
     async fn health(&self) -> Result<(), String> {
         if self.is_writable() {
-            Ok(())
+            self.clients.copy_gate().health()
         } else {
             Err("the disk has failed: check it, and restart the server".to_owned())
         }
@@ -25,7 +25,7 @@ impl Monitored for ServerHost {
     async fn status(&self) -> Status {
         let load = self.clients.stats().load(&storage(self));
         let state = match &load.capacity {
-            _ if !self.is_writable() => "failed",
+            _ if self.health().await.is_err() => "failed",
             Some(it) if it.full.is_some() || it.rejecting.is_some() => "full",
             _ => "serving",
         };
@@ -55,7 +55,7 @@ fn metrics(host: &ServerHost) -> String {
         gauge "kvs_up" "1 if the server works; 0 if it refuses writes because the disk has failed." = u8::from(host.is_writable());
         gauge "kvs_clock_skew_seconds" "Time by which the wall clock is ahead of the server's time; negative if it is behind." = host.clock.skew_ms() as f64 / 1000.0;
         counter "kvs_expired_keys_total" "Expired keys that were removed in the background, or after writes of keys with a TTL." = host.expired_keys.get();
-        gauge "kvs_last_backup_timestamp_seconds" "Time of the last successful SAVE or BGSAVE, in seconds since 1970; 0 if there was none." = host.last_backup_s();
+        gauge "kvs_last_backup_timestamp_seconds" "Time of the last RDB file or checkpoint, in seconds since 1970; 0 if there was none." = host.backups.status().backed_up_at_s;
     }
     page.histogram(
         "kvs_sync_duration_seconds",

@@ -25,7 +25,7 @@ for n = ARGV[3] + 1, ARGV[3] + len do
     call('HSET', 'hash', n, element)
     call('ZADD', 'zset', n / 7, element)
     call('XADD', 'stream', n .. '-1', 'job', element)
-    call('APPEND', 'string', element)
+    call('APPEND', 'string', element:sub(1, 50000))
 end
 call('XREADGROUP', 'GROUP', 'group', 'worker' .. ARGV[3], 'COUNT', len - 1, 'STREAMS', 'stream', '>')
 call('XDEL', 'stream', (ARGV[3] + 2) .. '-1')

@@ -539,6 +539,8 @@ impl Node {
     /// Tells the Redis clients that a snapshot or a repair has skipped changes and messages.
     fn report_skipped_entries(&self) {
         if let Some(clients) = self.inbox.redis_clients().get() {
+            let reader = self.replica.machine().engine().latest();
+            clients.copy_gate().load(reader);
             clients.report_skipped_changes();
         }
     }

@@ -18,8 +18,13 @@ pub(crate) fn admin(dir: &Path, arguments: &str) -> Command {
 
 /// Starts a `kvs-server` on the data in `dir`. The error is its message if it refuses to start.
 pub(crate) fn serve(dir: &Path) -> Result<Server, String> {
+    serve_with(dir, &[])
+}
+
+/// Works like [`serve`], with further `options`.
+pub(crate) fn serve_with(dir: &Path, options: &[&str]) -> Result<Server, String> {
     let mut command = Command::new(test_support::sibling_program(ADMIN, "kvs-server"));
-    command.arg("--dir").arg(dir);
+    command.arg("--dir").arg(dir).args(options);
     Server::try_start(command, |_| {})
 }
 

@@ -152,7 +152,9 @@ impl Store {
             clients.settings().forbid_memory_limit();
         }
 
-        clients.settings().check_implied_limit(engine.latest())?;
+        let fits = clients.settings().check_implied_limit(engine.latest());
+        fits.map_err(resp_server::StartError::from)?;
+        clients.copy_gate().load(engine.latest());
         clients.settings().log_limits(engine.latest());
 
         let time = ClockUpdater::resume(Arc::clone(&engine))?;

@@ -63,7 +63,9 @@ impl Monitored for Monitor {
 
     async fn health(&self) -> Result<(), String> {
         if self.inbox.has_started() {
-            self.pages().await.health
+            self.pages().await.health?;
+            let clients = self.inbox.redis_clients().get();
+            clients.map_or(Ok(()), |clients| clients.copy_gate().health())
         } else if self.shared.read().identity.cluster.is_some() {
             Err("this node is loading its data".to_owned())
         } else {

@@ -13,6 +13,7 @@ use crate::output::Output;
 use crate::pipeline::Pipeline;
 use crate::requests::Requests;
 use crate::state::Session;
+use crate::unfinished_copy::MARKER_KEY;
 use crate::{Backend, Client};
 
 /// Size of the replies, in bytes, at which they are sent before more commands are executed.
@@ -95,14 +96,16 @@ impl<B: Backend> ClientHandler<B> {
         let mut room = self.client.clients.max_commands();
         while room > 0 && self.pipeline.has_room() {
             room -= 1;
-            match requests.take() {
-                Some(request) if self.pipeline.session.needs_records(&request.args) => {
-                    self.postponed = Some(request.args);
-                    break;
-                }
-                Some(request) => self.pipeline.push(request.args),
-                None => return true,
+            let Some(resp::Request { args, .. }) = requests.take() else {
+                return true;
+            };
+            let session = &mut self.pipeline.session;
+            session.is_copying |= args.get(1).is_some_and(|key| key == MARKER_KEY);
+            if session.needs_records(&args) || self.client.meets_copy(session, &args) {
+                self.postponed = Some(args);
+                break;
             }
+            self.pipeline.push(args);
         }
         false
     }

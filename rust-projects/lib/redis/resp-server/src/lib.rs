@@ -96,7 +96,7 @@ pub use runtime::reloading::Reloading;
 pub use runtime::{connect, http, prometheus, redis_files, tls};
 pub use server::{Server, StartError};
 pub use session::{Endpoint, ServerInfo, Topology};
-pub use settings::Settings;
+pub use settings::{Settings, TooMuchData};
 pub use state::Session;
 pub use stats::Stats;
 pub use storage_metrics::StorageMetrics;

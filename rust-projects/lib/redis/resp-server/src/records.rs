@@ -1,4 +1,5 @@
-//! Reads and writes the users and the replicated settings, which are records in the data.
+//! Reads and writes the records in the data that decide about a request: the users, the replicated
+//! settings, and the marker of an unfinished copy.
 
 use std::sync::Arc;
 
@@ -11,6 +12,7 @@ use resp::Reply;
 use crate::backend::submit_one;
 use crate::settings::Setting;
 use crate::state::Session;
+use crate::unfinished_copy::{MARKER_KEY, REASON, marks_whole_store};
 use crate::{Backend, Client, Clients, Settings};
 
 /// The server's own access to the data.
@@ -49,8 +51,14 @@ impl<'a, B: Backend> Records<'a, B> {
 }
 
 impl Client {
-    /// Prepares a request for which [`Session::needs_records`] is true. If the backend fails, the
-    /// session will refuse the request.
+    /// Returns true if, by this server's state, an unfinished copy stops the request `args`.
+    #[inline]
+    pub(crate) fn meets_copy(&self, session: &Session, args: &[Bytes]) -> bool {
+        !session.is_copying && self.clients.copy_gate().stops(args)
+    }
+
+    /// Prepares a request for which [`Session::needs_records`] or [`Self::meets_copy`] is true. If
+    /// the backend fails, the session will refuse the request.
     pub(crate) async fn exchange_records(
         &self,
         session: &mut Session,
@@ -65,6 +73,18 @@ impl Client {
             }
             // The message about an older change of the user must not close this connection later.
             self.clients.deliver_posted();
+        }
+
+        // A follower may not have applied the end of the copy yet.
+        if self.meets_copy(session, args) && session.allows(args, self.clients.requires_password())
+        {
+            match record(records.run(vec!["GET".into(), MARKER_KEY.into()]).await) {
+                Ok(Some(marker)) if marks_whole_store(&marker) => {
+                    session.refuse_next(Reply::error(format!("LOADING {REASON}")));
+                }
+                Ok(_) => {}
+                Err(reply) => session.refuse_next(reply),
+            }
         }
 
         let settings = self.clients.settings();

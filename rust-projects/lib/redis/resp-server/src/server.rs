@@ -18,6 +18,7 @@ use crate::clients::{MEMORY_UNIT_BYTES, Memory};
 use crate::connection::{Connection, TOO_MANY_CLIENTS};
 use crate::listener::{Bound, Listener, Stream};
 use crate::loading::{LoadingHandler, MakeBackend};
+use crate::settings::TooMuchData;
 use crate::{
     Address, Backend, Client, ClientOptions, Clients, OpenFileLimitError, Reloading, Settings,
     Stats,
@@ -51,15 +52,8 @@ pub enum StartError {
     #[error("cannot listen on {0}: {1}; choose another address with --addr")]
     Listen(Address, #[source] io::Error),
     /// The data is far above the limit that `maxmemory` implies for a cache.
-    #[error(
-        "the data has {data_bytes} bytes, but with an eviction policy, --max-memory limits it to {limit_bytes} bytes: to keep all keys, pass a larger --max-data-size, or 0 for no limit; to evict the excess, pass --max-data-size {limit_bytes}"
-    )]
-    TooMuchData {
-        /// The size of the data, as `max-data-size` counts it.
-        data_bytes: u64,
-        /// The value of `maxmemory`.
-        limit_bytes: u64,
-    },
+    #[error(transparent)]
+    TooMuchData(#[from] TooMuchData),
 }
 
 impl StartError {
@@ -67,7 +61,7 @@ impl StartError {
     pub fn is_misuse(&self) -> bool {
         matches!(
             self,
-            Self::Unprotected(_) | Self::Credentials(_) | Self::TooMuchData { .. }
+            Self::Unprotected(_) | Self::Credentials(_) | Self::TooMuchData(_)
         )
     }
 }

@@ -2,6 +2,8 @@
 
 mod implied_limit;
 
+pub use implied_limit::TooMuchData;
+
 use std::hash::{BuildHasher, RandomState};
 use std::ops::RangeInclusive;
 use std::sync::Arc;

@@ -41,6 +41,7 @@ use tokio::task::AbortHandle;
 use crate::runtime::log_limit::LogLimit;
 use crate::settings::Setting;
 use crate::state::SessionSummary;
+use crate::unfinished_copy::CopyGate;
 use crate::{ClientOptions, Reloading, Settings, Stats};
 use backpressure::{Backpressure, TRANSFER_TIME};
 use mailbox::Mailbox;
@@ -118,6 +119,7 @@ pub struct Clients {
     pub(crate) surveys: Surveys,
     pub(crate) trackers: Trackers,
     waiters: Waiters,
+    copy_gate: CopyGate,
     pub(crate) http_log: Mutex<LogLimit>,
     /// The time at which the server has begun to drain its connections.
     pub(crate) stopping: SetOnce<Instant>,
@@ -250,6 +252,7 @@ impl Clients {
             surveys: Surveys::default(),
             trackers: Trackers::default(),
             waiters: Waiters::default(),
+            copy_gate: CopyGate::default(),
             http_log: Mutex::default(),
             stats,
             list: Mutex::default(),
@@ -396,11 +399,17 @@ impl Clients {
         &self.waiters
     }
 
+    /// Returns the gate that keeps clients away from an unfinished copy.
+    pub fn copy_gate(&self) -> &CopyGate {
+        &self.copy_gate
+    }
+
     /// Wakes the blocked clients that wait for `changes`, and invalidates the caches of clients.
     /// Their next reads must see the changes. `messages` are the encoded messages of the same
     /// requests.
     #[inline]
     pub fn report_changes<'a>(&self, changes: &[Op], messages: impl IntoIterator<Item = &'a [u8]>) {
+        self.copy_gate.follow(changes);
         self.waiters.wake(changes);
         self.trackers.report(changes, messages);
     }

@@ -16,10 +16,20 @@ use commands::stored_settings;
 use storage::Reader;
 
 use super::{AUTO_DATA_SIZE, Setting, Settings};
-use crate::{DataSize, StartError};
+use crate::DataSize;
 
 /// A full cache may exceed the limit by the limit divided by this number.
 const TOLERANCE_DIVISOR: u64 = 8;
+
+/// The data is far above the limit that `maxmemory` implies.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the data has {data_bytes} bytes, but with an eviction policy, --max-memory limits it to {limit_bytes} bytes: to keep all keys, pass a larger --max-data-size, or 0 for no limit; to evict the excess, pass --max-data-size {limit_bytes}"
+)]
+pub struct TooMuchData {
+    data_bytes: u64,
+    limit_bytes: u64,
+}
 
 /// Returns the limit that `max-data-size auto` stands for, in bytes; 0 for none.
 #[inline]
@@ -32,8 +42,8 @@ impl Settings {
     /// Checks that the data in `reader` fits the limit that `maxmemory` implies, if that applies.
     ///
     /// # Errors
-    /// [`StartError::TooMuchData`].
-    pub fn check_implied_limit(&self, reader: &dyn Reader) -> Result<(), StartError> {
+    /// It does not fit.
+    pub fn check_implied_limit(&self, reader: &dyn Reader) -> Result<(), TooMuchData> {
         let value = |setting: Setting| {
             let read = || stored_settings::read(reader, setting.name().as_bytes());
             match self.is_replicated().then(read) {
@@ -49,7 +59,7 @@ impl Settings {
         // Eviction cannot run on data that cannot be measured.
         let data_bytes = Footprint::of_engine(reader).map_or(0, |records| records.data_bytes());
         if data_bytes.saturating_sub(limit_bytes) > limit_bytes / TOLERANCE_DIVISOR {
-            return Err(StartError::TooMuchData {
+            return Err(TooMuchData {
                 data_bytes,
                 limit_bytes,
             });

@@ -55,6 +55,8 @@ pub struct Session {
     pub(crate) reads_stale: bool,
     /// False after CLIENT NO-TOUCH ON.
     pub(crate) touches_keys: bool,
+    /// True once the connection has named the marker of an unfinished copy.
+    pub(crate) is_copying: bool,
     pub(crate) database: Database,
 }
 
@@ -83,6 +85,7 @@ impl Session {
             has_failed_watch: false,
             reads_stale: false,
             touches_keys: true,
+            is_copying: false,
             database: Database::default(),
         }
     }

@@ -131,7 +131,7 @@ function notice(node) {
   if (node.state === "untrusted") {
     return `${node.name} has stopped: ${node.evidence}. Keep its data directory, because it may hold the only copy of acknowledged writes, and replace the node.`;
   }
-  if (node.state === "failed") return "The server cannot write. Its log and /healthz give the reason.";
+  if (node.state === "failed") return "The server rejects commands. /healthz gives the reason.";
   if (node.state === "unreachable" && node.lag) {
     return `${node.name} does not answer. The leader has not heard from it for ${number(node.lag.silent_ms / 1000)} s.`;
   }
