@@ -30,7 +30,8 @@ const FROM_ELSEWHERE: &str = "copy --from source.rdb --to data";
 const MERGE: &str = "copy --from source.rdb --to data --replace";
 const RESTORE: &str = "restore source.rdb data";
 
-/// Creates the source of the command `arguments` in `dir`, and the store that it merges or replaces.
+/// Creates the source of the command `arguments` in `dir`, and the store that it merges or
+/// replaces.
 fn prepare(dir: &Path, arguments: &str) {
     fs::create_dir_all(dir.join("data")).unwrap();
     if [MERGE, RESTORE].contains(&arguments) {

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use resp::Reply;
 use serde_json::json;
+use test_support::status_page::wait_for;
 use test_support::{Server, ask, call, connect, free_addrs, http_get};
 
 use crate::copy::{copy, report, spawn_node};
@@ -38,6 +39,11 @@ fn assert_closed(port: u16, metrics_port: u16) {
     }
     assert_eq!(call(&mut connect(port), &["DBSIZE"]), Reply::Integer(2));
     assert_eq!(health(metrics_port), 503);
+    wait_for(
+        &format!("127.0.0.1:{metrics_port}"),
+        "/has_unfinished_copy",
+        true,
+    );
 }
 
 fn assert_open(port: u16, metrics_port: u16) {

@@ -25,11 +25,14 @@ impl Monitored for ServerHost {
     async fn status(&self) -> Status {
         let load = self.clients.stats().load(&storage(self));
         let state = match &load.capacity {
-            _ if self.health().await.is_err() => "failed",
+            _ if !self.is_writable() => "failed",
             Some(it) if it.full.is_some() || it.rejecting.is_some() => "full",
             _ => "serving",
         };
-        Status::of_server(state, Some(load))
+        Status {
+            has_unfinished_copy: self.clients.copy_gate().is_closed(),
+            ..Status::of_server(state, Some(load))
+        }
     }
 }
 

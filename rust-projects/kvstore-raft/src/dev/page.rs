@@ -48,6 +48,7 @@ impl Monitored for Page {
 
     async fn status(&self) -> Status {
         Status {
+            has_unfinished_copy: false,
             cluster: Some(CLUSTER.to_owned()),
             nodes: self
                 .survey

@@ -51,7 +51,8 @@ pub(super) fn save(engine: &dyn Checkpoint, data_dir: &Path) -> Result<()> {
     saved.and(remove(&new))
 }
 
-/// Removes the files of an interrupted checkpoint, because they keep the disk space of deleted keys.
+/// Removes the files of an interrupted checkpoint, because they keep the disk space of deleted
+/// keys.
 pub(super) fn remove_leftovers(data_dir: &Path) -> Result<()> {
     if RealFs.exists(&data_dir.join(DIR_NAME))? {
         remove(&data_dir.join(OLD_DIR_NAME))?;

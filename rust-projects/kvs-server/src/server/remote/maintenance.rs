@@ -64,6 +64,7 @@ pub(super) fn start_polling(store: &Arc<Store>) -> io::Result<()> {
     repeat(store, SWEEP_PAUSE, |store| {
         let age = store.engine.safe_point_age()?;
         store.metrics.set_safe_point_age(age);
+        store.clients.copy_gate().load(&store.engine);
         Ok(())
     })?;
 

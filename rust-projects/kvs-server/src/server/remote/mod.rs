@@ -88,6 +88,7 @@ impl Data for Store {
         let observer = Arc::clone(&metrics);
         engine.observe_requests(move |peer, duration| observer.observe_request(peer, duration));
         keyspace::namespace::claim(&engine)?;
+        clients.copy_gate().load(&engine);
 
         let max_running = (config.clients.client_memory_bytes() / TRANSACTION_BYTES).clamp(8, 128);
         let local = LocalState::default().within(clients.settings().memory());

@@ -109,7 +109,8 @@ impl Monitored for Store {
     }
 
     async fn health(&self) -> Result<(), String> {
-        self.metrics.check_health()
+        self.metrics.check_health()?;
+        self.clients.copy_gate().health()
     }
 
     async fn status(&self) -> Status {
@@ -117,6 +118,9 @@ impl Monitored for Store {
             Ok(()) => "serving",
             Err(_) => "failed",
         };
-        Status::of_server(state, None)
+        Status {
+            has_unfinished_copy: self.clients.copy_gate().is_closed(),
+            ..Status::of_server(state, None)
+        }
     }
 }

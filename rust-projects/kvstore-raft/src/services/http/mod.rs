@@ -90,7 +90,9 @@ impl Monitored for Monitor {
             )
         };
 
+        let clients = self.inbox.redis_clients().get();
         http::Status {
+            has_unfinished_copy: clients.is_some_and(|it| it.copy_gate().is_closed()),
             cluster: Some(name),
             nodes: self.survey.nodes(&authenticator, &addresses).await,
         }

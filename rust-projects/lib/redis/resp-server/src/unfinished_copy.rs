@@ -59,9 +59,18 @@ impl Default for CopyGate {
 }
 
 impl CopyGate {
-    /// Looks for the marker in a state that the server has opened or received.
+    /// Looks for the marker in a state that the server has opened, received or shares.
     pub fn load(&self, reader: &dyn Reader) {
-        self.update(reader.get(&self.engine_key).ok().flatten().as_ref());
+        // If the data cannot be read, clients get that error.
+        if let Ok(record) = reader.get(&self.engine_key) {
+            self.update(record.as_ref());
+        }
+    }
+
+    /// Returns true while the copy is unfinished.
+    #[inline]
+    pub fn is_closed(&self) -> bool {
+        self.is_closed.load(Relaxed)
     }
 
     /// Returns the answer of `/healthz`.
@@ -69,7 +78,7 @@ impl CopyGate {
     /// # Errors
     /// The copy is unfinished.
     pub fn health(&self) -> Result<(), String> {
-        if self.is_closed.load(Relaxed) {
+        if self.is_closed() {
             return Err(REASON.to_owned());
         }
         Ok(())
@@ -91,13 +100,13 @@ impl CopyGate {
     /// Returns true if the request `args` must wait for the end of the copy.
     #[inline]
     pub(crate) fn stops(&self, args: &[Bytes]) -> bool {
-        self.is_closed.load(Relaxed) && Command::parse(args).is_ok_and(|it| needs_all_keys(&it))
+        self.is_closed() && Command::parse(args).is_ok_and(|it| needs_all_keys(&it))
     }
 
     fn update(&self, record: Option<&Bytes>) {
         let value = record.and_then(|it| Value::decode(MARKER_KEY.as_bytes(), it).ok());
         let is_closed = value.is_some_and(|it| marks_whole_store(&it.payload));
-        if is_closed && !self.is_closed.load(Relaxed) {
+        if is_closed && !self.is_closed() {
             tracing::warn!("clients get the error LOADING, because {REASON}");
         }
         self.is_closed.store(is_closed, Relaxed);

@@ -38,7 +38,8 @@ const FIRST_VALKEY_VERSION: u16 = 80;
 pub struct Content {
     /// `None` for a type that keyproof lacks.
     pub value: Option<Value>,
-    /// The expiry times of those fields or members that have their own, in milliseconds since 1970.
+    /// The expiry times of those fields or members that have their own, in milliseconds since
+    /// 1970.
     pub expiries: BTreeMap<Bytes, u64>,
     /// The other properties of the key.
     pub attributes: Attributes,

@@ -50,6 +50,25 @@ impl Monitored {
 }
 
 #[test]
+fn server_notices_an_unfinished_copy() {
+    let (cluster, _) = start_with_regions(&[]);
+    let server = Monitored::start(&cluster, &[]);
+    let (_other, other_port) = server_with(&cluster, &[]);
+    let read = || call(&mut test_support::connect(server.port), &["GET", "key"]);
+
+    let marker = r#"{"from": "dump.rdb", "is_whole": true}"#;
+    ask(other_port, &["SET", "keyproof:copy", marker]);
+    until("the copy is noticed", || {
+        server.page("/healthz", 503).find("unfinished")
+    });
+    assert!(matches!(read(), Reply::Error(text) if text.starts_with("LOADING")));
+
+    ask(other_port, &["DEL", "keyproof:copy"]);
+    assert_eq!(read(), Reply::Null);
+    server.page("/healthz", 200);
+}
+
+#[test]
 fn server_is_unhealthy_while_the_cluster_is_silent() {
     let (mut cluster, _) = start_with_regions(&[]);
     let server = Monitored::start(&cluster, &["--store-timeout=1"]);

@@ -15,6 +15,7 @@ const SHORTAGES = {
   data: ["the data is at its size limit", "Drain the queues, delete keys, or raise --max-data-size."],
   disk: ["the disk is full", "Drain the queues, delete keys, or add disk space."],
 };
+const UNFINISHED_COPY = ["Clients get no data: a copy is unfinished", "Wait for kvs-admin copy, or repeat its command.", true];
 
 /** For each node id, its samples with `time` and `rate`, the oldest first. */
 const histories = new Map();
@@ -131,7 +132,7 @@ function notice(node) {
   if (node.state === "untrusted") {
     return `${node.name} has stopped: ${node.evidence}. Keep its data directory, because it may hold the only copy of acknowledged writes, and replace the node.`;
   }
-  if (node.state === "failed") return "The server rejects commands. /healthz gives the reason.";
+  if (node.state === "failed") return "The server cannot write. Its log and /healthz give the reason.";
   if (node.state === "unreachable" && node.lag) {
     return `${node.name} does not answer. The leader has not heard from it for ${number(node.lag.silent_ms / 1000)} s.`;
   }
@@ -188,7 +189,7 @@ function show(status, time) {
   document.body.classList.toggle("single", isSingle);
   byId("name").textContent = isSingle ? "keyproof" : `keyproof · cluster ${status.cluster}`;
   showNodes(nodes.map((node) => record(node, time)));
-  showHeadline(...summarize(nodes, isSingle));
+  showHeadline(...(status.has_unfinished_copy ? UNFINISHED_COPY : summarize(nodes, isSingle)));
 }
 
 /** Returns the status, or else the headline and the line below it. */

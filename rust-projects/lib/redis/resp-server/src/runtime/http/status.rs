@@ -9,6 +9,8 @@ pub struct Status {
     pub cluster: Option<String>,
     /// The nodes, ordered by id. A single server is node 1.
     pub nodes: Vec<Node>,
+    /// True if clients get no data, because a copy is unfinished.
+    pub has_unfinished_copy: bool,
 }
 
 impl Status {
@@ -24,6 +26,7 @@ impl Status {
         Self {
             cluster: None,
             nodes: vec![node],
+            has_unfinished_copy: false,
         }
     }
 

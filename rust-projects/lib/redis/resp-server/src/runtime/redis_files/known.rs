@@ -1,8 +1,9 @@
 //! The list of the files of Redis that a store has imported or written.
 //!
 //! The file `REDIS-FILES` in the data directory has one fingerprint on each line. A fingerprint
-//! depends only on the content, so it survives a copy or an archive of the directory. A name follows
-//! if the store has only tolerated the file, such as an older snapshot beside the imported one.
+//! depends only on the content, so it survives a copy or an archive of the directory. A name
+//! follows if the store has only tolerated the file, such as an older snapshot beside the imported
+//! one.
 
 use std::collections::BTreeSet;
 use std::fs::File;

@@ -143,7 +143,8 @@ pub fn is_own_snapshot(path: &Path) -> bool {
     !is_append_only(path) && header(path).is_from_keyproof
 }
 
-/// Returns true for the name under which Redis or keyproof writes a file, which stays after a crash.
+/// Returns true for the name under which Redis or keyproof writes a file, which stays after a
+/// crash.
 fn is_temporary(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().as_encoded_bytes();
     let of_redis =
