@@ -74,6 +74,9 @@ pub(crate) enum Action {
         /// path of its Unix socket
         #[arg(long, value_name = "ADDRESS")]
         addr: Option<String>,
+        /// ACL user for that server, with the permission +save [default: the default user]
+        #[arg(long, value_name = "NAME")]
+        user: Option<String>,
         /// File with the password of that server
         #[arg(long, value_name = "FILE")]
         password_file: Option<PathBuf>,

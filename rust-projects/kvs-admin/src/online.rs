@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use resp::Reply;
-use resp_server::connect::{ConnectError, Connection, Credentials, connect};
+use resp_server::connect::{Connection, Credentials, connect};
 
 use crate::failure::Failure;
 
@@ -20,7 +20,7 @@ const CHECKPOINT_TIMEOUT: Duration = Duration::from_hours(6);
 pub(crate) fn save(
     dir: &Path,
     addr: &str,
-    password_file: Option<&Path>,
+    credentials: &Credentials,
 ) -> Result<(PathBuf, File), Failure> {
     let failure = |why| Failure::Server {
         addr: addr.to_owned(),
@@ -45,7 +45,7 @@ pub(crate) fn save(
     let backup = dir.join("bgsave");
     let inode = || backup.metadata().ok().map(|found| found.ino());
     let before = inode();
-    checkpoint(&mut open(addr, password_file, CHECKPOINT_TIMEOUT)?).map_err(failure)?;
+    checkpoint(&mut connect(addr, None, credentials, CHECKPOINT_TIMEOUT)?).map_err(failure)?;
     if inode() == before {
         let why = format!(
             "{} is not its data directory; check --addr, and delete `bgsave` in the data directory of that server",
@@ -58,19 +58,7 @@ pub(crate) fn save(
 }
 
 pub(crate) fn is_listening(addr: &str) -> bool {
-    open(addr, None, REPLY_TIMEOUT).is_ok()
-}
-
-fn open(
-    addr: &str,
-    password_file: Option<&Path>,
-    timeout: Duration,
-) -> Result<Connection, ConnectError> {
-    let credentials = Credentials {
-        password_file: password_file.map(Path::to_owned),
-        ..Credentials::default()
-    };
-    connect(addr, None, &credentials, timeout)
+    connect(addr, None, &Credentials::default(), REPLY_TIMEOUT).is_ok()
 }
 
 fn checkpoint(client: &mut Connection) -> Result<(), String> {

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use commands::integrity;
+use resp_server::connect::Credentials;
 use storage::file::{FileSystem, RealFs, ScratchFs};
 use storage::kvs::{self, LogEngine, LostChange, Options};
 
@@ -30,9 +31,15 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
             dir,
             to,
             addr,
+            user,
             password_file,
         } => {
-            let copied = backup(dir, to, addr.as_deref(), password_file.as_deref())?;
+            let credentials = Credentials {
+                user: user.clone(),
+                password_file: password_file.clone(),
+                ..Credentials::default()
+            };
+            let copied = backup(dir, to, addr.as_deref(), &credentials)?;
             report::print(&copied, json)?;
         }
         Action::Restore {
@@ -66,7 +73,7 @@ fn backup(
     dir: &Path,
     to: &Path,
     addr: Option<&str>,
-    password_file: Option<&Path>,
+    credentials: &Credentials,
 ) -> Result<report::Copied, Failure> {
     // An old copy of the directory must not pass for the data of the running server.
     if let Some(addr) = addr
@@ -85,7 +92,7 @@ fn backup(
     match backup::copy(dir, to) {
         Err(Failure::Storage(storage::Error::Locked { .. })) => {
             let addr = addr.ok_or_else(|| Failure::NeedsAddr(dir.to_owned()))?;
-            let (saved, _backup_lock) = online::save(dir, addr, password_file)?;
+            let (saved, _backup_lock) = online::save(dir, addr, credentials)?;
             let copied = backup::copy(&saved, to);
 
             // The server's copy would keep old values on its disk, so remove it even after a

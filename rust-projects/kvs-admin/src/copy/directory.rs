@@ -59,6 +59,17 @@ impl<'a> Directory<'a> {
             drop(RealFs.lock_dir(path)?);
         }
 
+        let parent = path.parent().map(|parent| Path::new(".").join(parent));
+        if let Some(parent) = parent.filter(|it| options.restores && !has_store && it.is_dir())
+            && Identity::path(&parent).exists()
+        {
+            return Err(Failure::Copy(format!(
+                "{} has no store, but lies in one: to replace that, restore to {}",
+                path.display(),
+                parent.display()
+            )));
+        }
+
         let is_missing = |dir: &&Path| !dir.as_os_str().is_empty() && !dir.exists();
         Ok(Some(Self {
             path,
@@ -170,19 +181,13 @@ impl<'a> Directory<'a> {
             .or_else(|| (!is_merged).then(|| KnownFiles::new(self.path)));
 
         if let Some(mut known) = list {
-            match &self.options.from {
-                Endpoint::Rdb(snapshot) => {
-                    let others = RedisFiles::beside(snapshot);
-                    known.add(snapshot);
-                    known.tolerate(others.append_only().chain(others.snapshots_up_to(snapshot)));
-                }
-                // The source may be the Redis to which these files belong.
-                Endpoint::Server(_) | Endpoint::TlsServer(_) | Endpoint::Socket(_)
-                    if !is_merged =>
-                {
-                    known.tolerate(RedisFiles::find(&[self.path, Path::new(".")]).paths());
-                }
-                _ => {}
+            if self.options.pattern.is_some() {
+                // The other keys stay with Redis, and so do its files.
+                known.leave_alone(RedisFiles::find(&[self.path, Path::new(".")]).paths());
+            } else if let Endpoint::Rdb(snapshot) = &self.options.from {
+                let others = RedisFiles::beside(snapshot);
+                known.add(snapshot);
+                known.tolerate(others.append_only().chain(others.snapshots_up_to(snapshot)));
             }
             known.save()?;
         }
@@ -232,7 +237,7 @@ pub(super) fn record_export(source: &Endpoint, file: &Path) -> Result<(), Failur
             let in_store = dir.join(file.file_name().unwrap_or_default());
             let is_in_store = in_store.canonicalize().ok() == file.canonicalize().ok();
             if is_in_store {
-                add_known(dir, file)
+                change_list(dir, |known| known.add(file))
             } else {
                 Ok(())
             }
@@ -243,13 +248,20 @@ pub(super) fn record_export(source: &Endpoint, file: &Path) -> Result<(), Failur
 
 /// Records that a running server has imported `source`, if that is an RDB file beside a store. The
 /// server would otherwise refuse its next start.
-pub(super) fn record_import_by_server(source: &Endpoint) {
-    let Endpoint::Rdb(file) = source else {
+pub(super) fn record_import_by_server(options: &Options) {
+    let Endpoint::Rdb(file) = &options.from else {
         return;
+    };
+    let record = |known: &mut KnownFiles| match options.pattern {
+        Some(_) => known.leave_alone([file.as_path()]),
+        None => known.add(file),
     };
 
     for dir in [".", DEFAULT_DATA_DIR].map(|name| file.with_file_name(name)) {
-        if let Err(error) = add_known(&dir, file) {
+        // A stopped store was not the target.
+        let is_running =
+            dir.join(KnownFiles::FILE_NAME).exists() && RealFs.lock_dir_to_read(&dir).is_err();
+        if is_running && let Err(error) = change_list(&dir, record) {
             command_line::print_to_stderr(format_args!(
                 "kvs-admin: move {} away before the store in {} restarts, because its import cannot be recorded: {error}",
                 file.display(),
@@ -259,14 +271,14 @@ pub(super) fn record_import_by_server(source: &Endpoint) {
     }
 }
 
-/// Adds `file` to the list of the store in `dir`, if there is one.
-fn add_known(dir: &Path, file: &Path) -> Result<(), Failure> {
+/// Changes the list of the store in `dir`, if there is one.
+fn change_list(dir: &Path, change: impl FnOnce(&mut KnownFiles)) -> Result<(), Failure> {
     let list = dir.join(KnownFiles::FILE_NAME);
     if list.exists()
         && let Some(mut known) = KnownFiles::read(dir)?
     {
         data_dir::require_owner(&list)?;
-        known.add(file);
+        change(&mut known);
         known.save()?;
     }
     Ok(())

@@ -288,6 +288,14 @@ impl OpenEndpoint {
         }
     }
 
+    /// Returns the number of keys that this target has evicted since its start.
+    pub(super) fn evicted_keys(&mut self) -> Result<u64, Failure> {
+        match self {
+            Self::Server(server) => server.evicted_keys(),
+            _ => Ok(0),
+        }
+    }
+
     /// Returns the names of the ACL users other than `default`; `None` if the server does not tell.
     pub(super) fn users(&mut self) -> Result<Option<Vec<Bytes>>, Failure> {
         let reply = match self {

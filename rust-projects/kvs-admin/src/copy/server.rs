@@ -131,6 +131,16 @@ impl Server {
         })
     }
 
+    /// Returns the number of keys that the server has evicted; 0 if it does not tell.
+    pub(super) fn evicted_keys(&mut self) -> Result<u64, Failure> {
+        let info = string(&self.call(&[b"INFO", b"stats"])?)?;
+        let count = |line: &str| line.strip_prefix("evicted_keys:")?.parse().ok();
+        Ok(String::from_utf8_lossy(&info)
+            .lines()
+            .find_map(count)
+            .unwrap_or(0))
+    }
+
     /// Returns the reply to ACL USERS.
     pub(super) fn list_users(&mut self) -> Result<Reply, Failure> {
         self.call(&[b"ACL", b"USERS"])

@@ -3,11 +3,13 @@
 //! A [marker](resp_server::unfinished_copy) shows that the target is incomplete. The next run skips
 //! the keys that are already equal.
 
+use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
 use commands::{Database, Pair};
 use resp::Reply;
+use resp_server::redis_files::quote;
 use resp_server::unfinished_copy::{MARKER_KEY, Marker};
 
 use super::directory::{Directory, record_import_by_server};
@@ -28,6 +30,8 @@ struct Plan {
     /// The timestamp at which the source is read, if it is a TiKV cluster.
     at: Option<u64>,
     is_resumed: bool,
+    /// True if the target has only keys of this copy, so that its clients can be stopped.
+    is_whole: bool,
 }
 
 pub(super) fn copy(options: &Options) -> Result<Report, Failure> {
@@ -78,6 +82,8 @@ impl Plan {
         };
 
         let is_resumed = unfinished.is_some();
+        let is_whole =
+            options.pattern.is_none() && unfinished.as_ref().is_none_or(|it| it.is_whole);
         let at = source.freeze(unfinished.map_or(options.at, |marker| marker.at))?;
         let survey = Survey::take(options, source, target.as_mut(), options.selection(limits))?;
         if !is_resumed && survey.is_empty() {
@@ -96,6 +102,7 @@ impl Plan {
             limits,
             at,
             is_resumed,
+            is_whole,
         })
     }
 
@@ -125,12 +132,14 @@ impl Plan {
             let marker = Marker {
                 from: options.from.identity(),
                 at,
-                is_whole: options.pattern.is_none(),
+                is_whole: self.is_whole,
+                pattern: pattern_of(options),
             };
             let marker = serde_json::to_vec(&marker).expect("a marker is valid JSON");
             target.execute(&[vec!["SET".into(), MARKER_KEY.into(), marker.into()]])?;
         }
 
+        let evicted_before = target.evicted_keys()?;
         let inventory = &mut survey.inventory;
         if self.is_resumed {
             inventory.look_up_in(&mut target, selection.pattern)?;
@@ -138,10 +147,18 @@ impl Plan {
         let losses = write_missing(source, &mut target, inventory, selection, self.is_resumed)?;
         survey.add_later_losses(losses)?;
 
+        let evicted_keys = target.evicted_keys()?.saturating_sub(evicted_before);
         let report = if options.replace {
+            if evicted_keys > 0 && !options.accept_losses {
+                return Err(evicted(evicted_keys));
+            }
             survey.into_report()
         } else {
-            let report = survey.compare(source, &mut target, selection)?;
+            let compared = survey.compare(source, &mut target, selection);
+            let report = compared.map_err(|other| match evicted_keys {
+                0 => other,
+                keys => evicted(keys),
+            })?;
             target.execute(&[vec!["DEL".into(), MARKER_KEY.into()]])?;
             report
         };
@@ -149,7 +166,7 @@ impl Plan {
         target.close()?;
         match directory {
             Some(directory) => directory.finish()?,
-            None => record_import_by_server(&options.from),
+            None => record_import_by_server(options),
         }
         Ok(Report {
             at,
@@ -173,23 +190,22 @@ fn check_target(
         && let Some(marker) = Marker::decode(text)
     {
         let is_same_time = options.at.is_none() || options.at == marker.at;
-        let is_narrower = marker.is_whole && options.pattern.is_some();
+        let is_unknown = !marker.is_whole && marker.pattern.is_none();
+        let has_same_keys = is_unknown || marker.pattern == pattern_of(options);
         if marker.from == options.from.identity()
             && is_same_time
-            && !is_narrower
+            && has_same_keys
             && !options.replace
         {
             return Ok(Some(marker));
         }
 
         let at = marker.at.map_or(String::new(), |at| format!(" --at {at}"));
-        let options = if marker.is_whole {
-            "--replace or --match"
-        } else {
-            "--replace"
-        };
+        let pattern = marker.pattern.map_or(String::new(), |it| {
+            format!(" --match {}", quote(Path::new(&it)))
+        });
         return Err(Failure::Copy(format!(
-            "{to} contains an unfinished copy: continue it with --from {}{at} and without {options}, or choose another target",
+            "{to} contains an unfinished copy: continue it with --from {}{at}{pattern} and without another --match or --replace, give it up with DEL {MARKER_KEY}, or choose another target",
             marker.from
         )));
     }
@@ -205,6 +221,7 @@ fn check_target(
             from: options.from.identity(),
             at: options.at,
             is_whole: true,
+            pattern: None,
         }));
     }
 
@@ -227,6 +244,16 @@ fn check_target(
         return Err(Failure::Copy(refusal));
     }
     Ok(None)
+}
+
+fn pattern_of(options: &Options) -> Option<String> {
+    Some(options.pattern.as_ref()?.to_string_lossy().into_owned())
+}
+
+fn evicted(keys: u64) -> Failure {
+    Failure::Copy(format!(
+        "the target has evicted {keys} keys during the copy: raise its maxmemory or max-data-size, and copy again"
+    ))
 }
 
 /// Fails if the clocks differ, because keys would expire at the wrong time or at once. `target` is

@@ -216,3 +216,74 @@ fn backup_of_a_running_server_writes_no_rdb_file() {
     assert!(!dir.path().join("imported-from-redis").exists());
     assert_value(&serve(&backup).unwrap(), "imported");
 }
+
+#[test]
+fn files_of_a_redis_that_keeps_other_keys_are_left_alone() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = redis_file(1, 2, "of Redis");
+    fs::write(dir.path().join("dump.rdb"), &file).unwrap();
+    succeed(dir.path(), "copy --from dump.rdb --to . --match key:0");
+
+    let server = serve(dir.path()).unwrap();
+    assert!(matches!(server.call(&["SAVE"]), Reply::Error(why) if why.contains(UNKNOWN)));
+    assert_eq!(fs::read(dir.path().join("dump.rdb")).unwrap(), file);
+}
+
+#[test]
+fn copies_elsewhere_do_not_make_a_file_known() {
+    let (dir, elsewhere) = (moved_in(), tempfile::tempdir().unwrap());
+    let other = serve(elsewhere.path()).unwrap();
+    fs::write(dir.path().join("dump.rdb"), redis_file(1 << 41, 1, "later")).unwrap();
+    succeed(
+        dir.path(),
+        &format!("copy --from dump.rdb --to redis://{}", other.addr),
+    );
+    assert!(refusal(dir.path()).contains(UNKNOWN));
+
+    let new = tempfile::tempdir().unwrap();
+    fs::write(new.path().join("dump.rdb"), redis_file(1, 1, "other")).unwrap();
+    succeed(
+        new.path(),
+        &format!("copy --from redis://{} --to .", other.addr),
+    );
+    assert!(refusal(new.path()).contains(UNKNOWN));
+}
+
+#[test]
+fn restore_creates_no_store_within_a_store() {
+    let dir = moved_in();
+    let refused = admin(dir.path(), "restore older.rdb kvs-data").output();
+    assert!(stderr(&refused.unwrap()).contains("lies in one"));
+}
+
+#[test]
+fn merge_fails_if_the_target_evicts() {
+    let dir = tempfile::tempdir().unwrap();
+    let options = ["--max-data-size=1mb", "--max-memory-policy=allkeys-lru"];
+    let server = crate::support::serve_with(&dir.path().join("data"), &options).unwrap();
+    fs::write(
+        dir.path().join("big.rdb"),
+        redis_file(1, 300, &"x".repeat(10_000)),
+    )
+    .unwrap();
+    let merge = format!("copy --from big.rdb --to redis://{} --replace", server.addr);
+    let message = stderr(&admin(dir.path(), &merge).output().unwrap());
+    assert!(message.contains("has evicted"), "{message}");
+}
+
+#[test]
+fn misspelt_variable_does_not_leave_the_server_open() {
+    for variable in ["KVS_SERVER_REQUIREPASS", "KVS_SERVER_TLS_CLIENT_CA"] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut command = Command::new(test_support::sibling_program(
+            crate::support::ADMIN,
+            "kvs-server",
+        ));
+        command.current_dir(&dir).env(variable, "secret");
+        let refusal = Server::try_start(command, |_| {}).err().unwrap();
+        assert!(
+            refusal.contains(variable) && !refusal.contains("secret"),
+            "{refusal}"
+        );
+    }
+}

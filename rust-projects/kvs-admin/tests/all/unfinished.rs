@@ -125,3 +125,26 @@ fn copy_of_some_keys_stops_no_client() {
     interrupt_copy(server.addr.port(), &dir.path().join("source.rdb"), false);
     assert_open(server.addr.port(), metrics);
 }
+
+#[test]
+fn copy_of_other_keys_is_not_taken_for_the_unfinished_one() {
+    let dir = tempfile::tempdir().unwrap();
+    let from = dir.path().join("source.rdb");
+    std::fs::write(&from, redis_file(1, KEYS, "copied")).unwrap();
+    let (server, metrics) = start_server(dir.path());
+    let marker = json!({"from": from.canonicalize().unwrap(), "pattern": "key:1"}).to_string();
+    server.call(&["MSET", "keyproof:copy", &marker, "key:0", "value"]);
+
+    for (options, succeeds) in [
+        (&[][..], false),
+        (&["--match=key:0"], false),
+        (&["--match=key:1"], true),
+    ] {
+        let mut copy = copy(from.to_str().unwrap(), &format!("redis://{}", server.addr));
+        assert_eq!(
+            copy.args(options).output().unwrap().status.success(),
+            succeeds
+        );
+        assert_open(server.addr.port(), metrics);
+    }
+}

@@ -13,7 +13,7 @@ use super::{Config, ServerError};
 pub enum IncompleteData {
     /// `kvs-admin copy` is running, or was interrupted.
     #[error(
-        "the copy into {} is unfinished ({copy}): wait for `kvs-admin`, or repeat its command. To give the copy up, delete {}",
+        "the copy into {} is unfinished ({copy}): wait for `kvs-admin`, or repeat its command. To give the copy up, delete {}, start the server, and send it DEL keyproof:copy",
         data_dir.display(), data_dir.join(unfinished_copy::FILE_NAME).display()
     )]
     UnfinishedCopy {

@@ -12,11 +12,13 @@ use clap::{Arg, ArgAction, Command, FromArgMatches, value_parser};
 use clap_complete::Shell;
 
 use crate::config_file::{ConfigLine, read_with_includes};
-use crate::{COMPLETIONS, with_common_options};
+use crate::{COMPLETIONS, variable_name, with_common_options};
 
 const ID: &str = "configuration-file";
 /// Minimum Sørensen-Dice similarity of a name that is suggested for an unknown one.
 const MIN_SIMILARITY: f64 = 0.6;
+/// The same for a variable that counts as a slip.
+const MIN_VARIABLE_SIMILARITY: f64 = 0.8;
 
 /// Pairs of the servers' options in which the first one changes the effect of the second one. It
 /// may do so only if its source has at least the same precedence.
@@ -166,7 +168,33 @@ impl Sources {
             let why = invalid_value(alone(option), [argument])?;
             Some(format!("{}: {why}", line.place))
         };
-        self.lines.iter().enumerate().filter_map(check).collect()
+        let of_lines = self.lines.iter().enumerate().filter_map(check);
+        let variables = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+        of_lines
+            .chain(variables.filter_map(|name| self.variable_error(&name, other_names)))
+            .collect()
+    }
+
+    /// Returns a message for an unknown variable that was probably meant to protect the server.
+    /// Others pass, because Kubernetes and the user's scripts use the same prefix.
+    fn variable_error(&self, variable: &str, other_names: &[&str]) -> Option<String> {
+        let name = variable.strip_prefix(&variable_name(self.command.get_name()))?;
+        let name = name.strip_prefix('_')?.replace('_', "-").to_lowercase();
+        let protects = ["acl", "pass", "tls"]
+            .iter()
+            .any(|word| name.contains(word));
+        let is_meant = |known: &str| strsim::sorensen_dice(&name, known) >= MIN_VARIABLE_SIMILARITY;
+        let known = self.options.iter().flat_map(|(option, _)| names(option));
+
+        let is_used = self
+            .options
+            .iter()
+            .any(|(it, _)| it.get_env() == Some(variable.as_ref()));
+        let is_slip = !is_used
+            && protects
+            && !name.contains("port")
+            && known.chain(other_names.iter().copied()).any(is_meant);
+        is_slip.then(|| format!("unknown variable {variable}; use the names that --help shows"))
     }
 
     /// Returns the message for the first invalid value on the command line, if there is one.

@@ -27,7 +27,7 @@ const MAX_SPARED_BYTES: u64 = 256 << 20;
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Error {
     #[error(
-        "the store has neither imported nor written the file that is there: move it away, or stop the server and restore it with `kvs-admin restore`"
+        "the store has neither imported nor written the file that is there: move it away if no Redis uses it, pass --data-dir to save in the data directory, or stop the server and restore it with `kvs-admin restore`"
     )]
     UnknownFile,
     #[error(transparent)]
@@ -155,7 +155,7 @@ impl RdbFile {
     fn publish(&self, partial: &Path) -> Result<(), Error> {
         let mut known = self.known()?;
         let unknown = known.unknown(self.files(), &self.name);
-        if unknown.paths().any(|path| path == self.path) {
+        if unknown.paths().any(|path| path == self.path) || known.is_foreign(&self.path) {
             return Err(Error::UnknownFile);
         }
         known.add(partial);

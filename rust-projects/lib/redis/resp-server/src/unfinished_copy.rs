@@ -21,7 +21,7 @@ pub const MARKER_KEY: &str = "keyproof:copy";
 pub const FILE_NAME: &str = "UNFINISHED-COPY";
 
 /// The reason why clients get no data.
-pub(crate) const REASON: &str = "a copy into this store is unfinished: wait for `kvs-admin copy`, or repeat its command; to use the keys that have arrived, send DEL keyproof:copy";
+pub(crate) const REASON: &str = "a copy into this store is unfinished: wait for `kvs-admin copy`, or repeat its command; to give it up, send FLUSHALL, or DEL keyproof:copy to keep the keys";
 
 /// The description of an unfinished copy.
 #[derive(Debug, Serialize, Deserialize)]
@@ -33,6 +33,8 @@ pub struct Marker {
     /// False if the copy takes only some keys, so that clients may use the others.
     #[serde(default)]
     pub is_whole: bool,
+    /// The value of `--match`. A marker with neither this nor `is_whole` is from release 0.5.
+    pub pattern: Option<String>,
 }
 
 impl Marker {

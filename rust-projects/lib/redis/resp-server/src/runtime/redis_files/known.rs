@@ -4,6 +4,7 @@
 //! depends only on the content, so it survives a copy or an archive of the directory. A name
 //! follows if the store has only tolerated the file, such as an older snapshot beside the imported
 //! one.
+//! The word `foreign` follows the name if the file may belong to a running Redis.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -70,7 +71,15 @@ impl KnownFiles {
         }
 
         let mut known = Self::new(data_dir);
-        known.tolerate(files.paths());
+        let own_dir = data_dir.canonicalize().ok();
+        for path in files.paths() {
+            // In the working directory, a Redis may still be running.
+            if super::directory_of(path).canonicalize().ok() == own_dir {
+                known.tolerate([path]);
+            } else {
+                known.leave_alone([path]);
+            }
+        }
         known.save_or_warn();
         Ok(known)
     }
@@ -88,6 +97,19 @@ impl KnownFiles {
         self.lines.extend(lines);
     }
 
+    /// Adds files beside which the store may start, but which it must neither move nor replace.
+    pub fn leave_alone<'a>(&mut self, paths: impl IntoIterator<Item = &'a Path>) {
+        self.lines.extend(paths.into_iter().map(foreign));
+    }
+
+    /// Returns true if [`KnownFiles::leave_alone`] has added `path`, and nothing has imported it.
+    pub fn is_foreign(&self, path: &Path) -> bool {
+        let fingerprint = fingerprint(path);
+        let is_own = self.lines.contains(&fingerprint)
+            || self.lines.contains(&with_name(&fingerprint, path));
+        !is_own && self.lines.contains(&foreign(path))
+    }
+
     /// Returns those of `files` that may have data which the store lacks.
     ///
     /// Redis would load the snapshot `rdb_name`, so an operator puts a backup there to restore it.
@@ -98,6 +120,7 @@ impl KnownFiles {
             let is_known = if path.ends_with(rdb_name) {
                 self.lines.contains(&fingerprint)
                     || self.lines.contains(&with_name(&fingerprint, path))
+                    || self.is_foreign(path)
             } else {
                 is_own_snapshot(path) || self.has_content(&fingerprint)
             };
@@ -108,9 +131,9 @@ impl KnownFiles {
 
     /// Returns those of `files` that the store has imported from Redis, or has tolerated.
     pub fn imported(&self, mut files: RedisFiles) -> RedisFiles {
-        files
-            .paths
-            .retain(|path| !is_own_snapshot(path) && self.has_content(&fingerprint(path)));
+        files.paths.retain(|path| {
+            !is_own_snapshot(path) && self.has_content(&fingerprint(path)) && !self.is_foreign(path)
+        });
         files
     }
 
@@ -138,6 +161,10 @@ impl KnownFiles {
 fn with_name(fingerprint: &str, path: &Path) -> String {
     let name = path.file_name().unwrap_or_default().as_encoded_bytes();
     format!("{fingerprint} {}", name.escape_ascii())
+}
+
+fn foreign(path: &Path) -> String {
+    with_name(&fingerprint(path), path) + " foreign"
 }
 
 fn fingerprint(path: &Path) -> String {
