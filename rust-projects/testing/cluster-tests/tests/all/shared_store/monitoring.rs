@@ -1,7 +1,7 @@
 //! Tests of what an operator sees of the cluster: health, metrics and garbage collection.
 
-use test_support::http_get;
 use test_support::monitoring::Metrics;
+use test_support::{ask, http_get};
 
 use super::imitation::start_with_regions;
 use super::*;

@@ -21,7 +21,7 @@ use crate::support::TikvCluster;
 const START_MS: u64 = 1_700_000_000_000;
 
 /// Requests whose replies describe the server, each with a part of every real reply.
-const ABOUT_THE_SERVER: [(&str, &str); 10] = [
+const ABOUT_THE_SERVER: [(&str, &str); 11] = [
     ("SAVE", ""),
     ("BGSAVE", ""),
     ("BGSAVE SCHEDULE", ""),
