@@ -126,7 +126,8 @@ impl<'a> Directory<'a> {
 
         // The file counts even if a full disk leaves it empty. It is empty only before the first
         // write of any copy, so an earlier description is overwritten in place.
-        let (path, description) = (self.path.join(FILE_NAME), self.description());
+        let path = self.path.join(FILE_NAME);
+        let description = self.description();
         let mut options = fs::File::options();
         let file = options.write(true).create(true).truncate(false).open(&path);
         let written = file.and_then(|mut file| {
@@ -246,8 +247,8 @@ pub(super) fn record_export(source: &Endpoint, file: &Path) -> Result<(), Failur
     }
 }
 
-/// Records that a running server has imported `source`, if that is an RDB file beside a store. The
-/// server would otherwise refuse its next start.
+/// Records that a running server has imported the source, if that is an RDB file beside a store.
+/// The server would otherwise refuse its next start.
 pub(super) fn record_import_by_server(options: &Options) {
     let Endpoint::Rdb(file) = &options.from else {
         return;

@@ -47,7 +47,7 @@ pub(crate) fn run(options: &Options) -> Result<Report, Failure> {
     }
 }
 
-/// What the first read has found in the source. The user has accepted its losses.
+/// The result of the first pass over the source. The user has accepted its losses.
 struct Survey {
     inventory: Inventory,
     /// The code of each library of stored functions.

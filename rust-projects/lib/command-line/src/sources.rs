@@ -147,7 +147,8 @@ impl Sources {
         })
     }
 
-    /// Returns a message for each line that has an unknown name or an invalid value.
+    /// Returns a message for each line that has an unknown name or an invalid value, and for each
+    /// misspelt variable about security.
     /// `other_names` may be suggested besides the options.
     #[must_use]
     pub fn errors(&self, other_names: &[&str]) -> Vec<String> {

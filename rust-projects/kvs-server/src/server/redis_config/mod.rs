@@ -2,7 +2,7 @@
 //!
 //! Each directive in [`table`] is translated into options, logged as needless, or refused, and any
 //! other name must be one of our options. As in Redis, the last occurrence of a directive counts.
-//! Where two settings overlap, the one whose [`Source`] takes precedence wins. Directives such as
+//! If two settings conflict, the one with the higher [`Source`] wins. Directives such as
 //! `port` and `dir` are merely other names for our options.
 
 mod access;

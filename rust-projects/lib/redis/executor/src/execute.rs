@@ -4,8 +4,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use commands::clock::StoreTime;
-use commands::eviction::LimitKind;
-use commands::eviction::Reserve;
+use commands::eviction::{LimitKind, Reserve};
 use commands::keyspace::{self, EXPIRY_STEP_BYTES, Swept};
 use commands::messages::Message;
 use commands::{

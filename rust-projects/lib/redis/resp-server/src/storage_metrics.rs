@@ -90,6 +90,7 @@ impl StorageMetrics {
                 counter "kvs_evicted_keys_total" "Keys that the eviction policy has removed; in a cluster, only the leader counts them." = self.evicted_keys;
             }
         }
+
         if let Some(memory) = &self.memory {
             let allocated = page.gauge(
                 "kvs_memory_allocated_bytes",
@@ -99,12 +100,14 @@ impl StorageMetrics {
                 allocated.series(&[("part", part.name())], memory.used(part) as f64);
             }
         }
+
         if let Some(disk) = &self.disk {
             crate::values! { page;
                 gauge "kvs_disk_size_bytes" "Size of the file system of the data directory." = disk.total_bytes;
                 gauge "kvs_disk_available_bytes" "Free space in the file system of the data directory." = disk.available_bytes;
             }
         }
+
         if let Some(engine) = &self.engine {
             crate::values! { page;
                 gauge "kvs_storage_size_bytes" "Size of the data in the files of the engine." = engine.disk_bytes;

@@ -22,7 +22,7 @@ const CLOSURE: u32 = 36;
 /// A top-level variable, identified by its register in the library's main function.
 type Variable = usize;
 
-/// What is known about the value in a register.
+/// The abstract value of a register.
 #[derive(Clone, Copy)]
 enum Value {
     /// The value of a variable, and the first operator that was applied to it.

@@ -3,8 +3,7 @@
 //! The file `REDIS-FILES` in the data directory has one fingerprint on each line. A fingerprint
 //! depends only on the content, so it survives a copy or an archive of the directory. A name
 //! follows if the store has only tolerated the file, such as an older snapshot beside the imported
-//! one.
-//! The word `foreign` follows the name if the file may belong to a running Redis.
+//! one. The word `foreign` follows the name if the file may belong to a running Redis.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -19,7 +18,7 @@ use super::{RedisFiles, is_own_snapshot, parts};
 /// with its time and ends with its checksum, and an append-only file changes only at its end.
 const END_BYTES: u64 = 64 << 10;
 
-/// The files of Redis that have no data which a store lacks.
+/// The files of Redis beside which a store may start.
 #[derive(Debug)]
 pub struct KnownFiles {
     list: PathBuf,
@@ -73,10 +72,10 @@ impl KnownFiles {
         let mut known = Self::new(data_dir);
         let own_dir = data_dir.canonicalize().ok();
         for path in files.paths() {
-            // In the working directory, a Redis may still be running.
             if super::directory_of(path).canonicalize().ok() == own_dir {
                 known.tolerate([path]);
             } else {
+                // In the working directory, a Redis may still be running.
                 known.leave_alone([path]);
             }
         }
@@ -129,7 +128,8 @@ impl KnownFiles {
         files
     }
 
-    /// Returns those of `files` that the store has imported from Redis, or has tolerated.
+    /// Returns those of `files` that the store has imported from Redis, or has tolerated. Omits
+    /// foreign ones.
     pub fn imported(&self, mut files: RedisFiles) -> RedisFiles {
         files.paths.retain(|path| {
             !is_own_snapshot(path) && self.has_content(&fingerprint(path)) && !self.is_foreign(path)

@@ -14,6 +14,7 @@ pub fn explain(error: &rustls::Error, ca: &str, host: Option<&str>) -> Option<St
     let rustls::Error::InvalidCertificate(error) = error else {
         return None;
     };
+
     let reason = match error {
         CertificateError::UnknownIssuer => {
             return Some(format!(
@@ -46,6 +47,7 @@ pub fn explain(error: &rustls::Error, ca: &str, host: Option<&str>) -> Option<St
         },
         _ => return None,
     };
+
     Some(format!("{reason}. {}", remedy(host)))
 }
 
