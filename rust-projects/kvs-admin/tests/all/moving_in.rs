@@ -287,3 +287,19 @@ fn misspelt_variable_does_not_leave_the_server_open() {
         );
     }
 }
+
+#[test]
+fn store_restarts_after_a_save_beside_a_foreign_log() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("appendonly.aof"), "*").unwrap();
+    fs::write(
+        dir.path().join("keys.jsonl"),
+        r#"{"key":"key:0","value":"copied"}"#,
+    )
+    .unwrap();
+    succeed(dir.path(), "copy --from keys.jsonl --to . --match key:0");
+
+    serve(dir.path()).unwrap().play("a1 SAVE");
+    assert_value(&serve(dir.path()).unwrap(), "copied");
+    assert!(dir.path().join("appendonly.aof").exists());
+}

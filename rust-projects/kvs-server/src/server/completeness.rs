@@ -99,7 +99,7 @@ pub(super) fn check_redis_files(
     }
 
     let rdb_file = config.redis_dir.join(&config.rdb_name);
-    if rdb_file.exists() {
+    if rdb_file.exists() && !known.is_foreign(&rdb_file) {
         tracing::info!(
             "{} is an earlier state of the store, and is not loaded; to go back to it, stop the server and run `{}`",
             rdb_file.display(),

@@ -166,7 +166,7 @@ impl RdbFile {
         RealFs.sync_dir(&self.dir)?;
 
         // If an operator brings an earlier file back, the next start must notice it.
-        let mut known = KnownFiles::new(&self.data_dir);
+        known.forget_own();
         known.add(&self.path);
         Ok(known.save()?)
     }

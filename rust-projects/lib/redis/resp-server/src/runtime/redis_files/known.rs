@@ -17,6 +17,8 @@ use super::{RedisFiles, is_own_snapshot, parts};
 /// A fingerprint covers a file's length, and so many bytes at each of its ends. A snapshot begins
 /// with its time and ends with its checksum, and an append-only file changes only at its end.
 const END_BYTES: u64 = 64 << 10;
+/// The end of the line for a file that the store leaves alone.
+const FOREIGN: &str = " foreign";
 
 /// The files of Redis beside which a store may start.
 #[derive(Debug)]
@@ -101,6 +103,11 @@ impl KnownFiles {
         self.lines.extend(paths.into_iter().map(foreign));
     }
 
+    /// Forgets all files but the foreign ones.
+    pub fn forget_own(&mut self) {
+        self.lines.retain(|line| line.ends_with(FOREIGN));
+    }
+
     /// Returns true if [`KnownFiles::leave_alone`] has added `path`, and nothing has imported it.
     pub fn is_foreign(&self, path: &Path) -> bool {
         let fingerprint = fingerprint(path);
@@ -164,7 +171,7 @@ fn with_name(fingerprint: &str, path: &Path) -> String {
 }
 
 fn foreign(path: &Path) -> String {
-    with_name(&fingerprint(path), path) + " foreign"
+    with_name(&fingerprint(path), path) + FOREIGN
 }
 
 fn fingerprint(path: &Path) -> String {
