@@ -23,13 +23,13 @@
 //!   connection task                          executor                           committer
 //!   read all requests that have arrived -->  execute them, submit changes -->  commit (fdatasync)
 //!   replies and position p  <--------------  replies and position p                |
-//!   wait until p is committed  <---------------------------------------------------'
-//!   write all replies at once
+//!   go on with the next requests                                                   |
+//!   write the replies once p is committed  <---------------------------------------'
 //! ```
 //!
 //! Position p is that of the last change on which the replies are based. This is *group commit*:
-//! while one fdatasync is in progress, other connections continue to execute commands, and the next
-//! fdatasync covers all of them.
+//! while one fdatasync is in progress, all connections continue to execute commands, and the next
+//! fdatasync covers all of them. Most reads see only the committed data, and so do not wait.
 
 pub mod client;
 pub mod server;

@@ -483,11 +483,18 @@ pub trait Durability: Engine {
         None
     }
 
+    /// Returns a snapshot of the acknowledged batches, whose results need not wait. It may have to
+    /// count the keys for [`Reader::usage`]. Returns `None` as [`Durability::latest_snapshot`]
+    /// does.
+    fn acknowledged_snapshot(&self) -> Option<Box<dyn Reader + Send + Sync>> {
+        None
+    }
+
     /// Returns the position of the last batch applied.
     fn applied(&self) -> Seq;
 
     /// Makes all applied batches as durable as the [`SyncPolicy`] promises. Returns the position of
-    /// the last of these batches.
+    /// the last of these batches. The calls of several threads may overlap.
     ///
     /// # Errors
     /// [`crate::Error::Poisoned`] if this or an earlier write or sync failed.

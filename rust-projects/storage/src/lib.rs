@@ -56,7 +56,8 @@
 //! 2. `memory.rs`: the simplest engine.
 //! 3. `log/mod.rs` and `kvs/format.rs`: the on-disk format.
 //! 4. `kvs/mod.rs`: the design of the log-structured engine, and a map of its files.
-//! 5. `kvs/write.rs`, `kvs/apply.rs` and `kvs/read.rs`: the write path and the read path.
+//! 5. `kvs/write.rs`, `kvs/apply.rs`, `kvs/commit.rs` and `kvs/read.rs`: the write path and the
+//!    read path.
 //! 6. `kvs/recovery.rs` and `kvs/compaction.rs`: crash recovery and compaction.
 //! 7. `kvs/index/mod.rs`: the in-memory index, a B+ tree with compressed leaves.
 
@@ -78,6 +79,7 @@ mod range;
 #[cfg(feature = "sled")]
 pub mod sled_engine;
 pub mod strings;
+pub mod sync_threads;
 
 pub use batch::{Batch, Op};
 pub use engine::{

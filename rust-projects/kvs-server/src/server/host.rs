@@ -108,7 +108,9 @@ impl ServerInfo for ServerHost {
         info.set("Server", "clock_skew_ms", self.clock.skew_ms());
         info.set("Stats", "expired_keys", self.expired_keys.get());
         info.set("Stats", "evicted_keys", self.evicted_keys.get());
-        self.persistence(&mut info);
+        if info.wants("Persistence") {
+            self.persistence(&mut info);
+        }
 
         // The other engines must read all data to count it, so they count only if the client names
         // the section in INFO.

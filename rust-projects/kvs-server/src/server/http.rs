@@ -65,7 +65,7 @@ fn metrics(host: &ServerHost) -> String {
         "kvs_sync_duration_seconds",
         "Time to write and sync a group of changes, with --sync always.",
     )
-    .durations(&[], &host.committer.sync_durations);
+    .durations(&[], host.committer.sync_durations());
 
     storage(host).add_to(&mut page);
     page.into_text()

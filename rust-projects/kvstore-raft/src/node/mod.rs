@@ -5,6 +5,7 @@ mod arrivals;
 pub(crate) mod cluster_state;
 mod events;
 mod keep_alive;
+mod log_syncs;
 pub(crate) mod peers;
 pub(crate) mod quota;
 pub(crate) mod request_queue;

@@ -13,6 +13,7 @@
 //! ```
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
@@ -65,7 +66,7 @@ pub(crate) enum NodeRequest {
     ConfirmLeadership(ResponseSender),
     /// Changes that were computed from the applied state of this node.
     Changes(Changes, ResponseSender),
-    /// A script or a long read has ended on another thread.
+    /// A script, a long read or a sync of the log has ended on another thread.
     Finished,
     /// A peer's message.
     Peer(NodeId, PeerMessage),
@@ -200,6 +201,10 @@ pub struct Status {
 /// Sends the response to a request, and holds the request's quota until then.
 #[derive(Debug)]
 pub(crate) struct ResponseSender {
+    /// The request's id for the replica.
+    pub(super) id: replica::Client,
+    /// See [`replica::Successor::after`].
+    pub(super) after: Option<replica::Client>,
     answer: oneshot::Sender<Answer>,
     permit: Option<Permit>,
     /// The connection of the Redis client that waits for the response.
@@ -270,6 +275,7 @@ struct Waiting {
     stalls: watch::Sender<()>,
     redis_clients: OnceLock<Arc<Clients>>,
     running_scripts: RunningScripts,
+    next_id: AtomicU64,
 }
 
 /// The receiving end of the queues, for the node's thread.
@@ -532,11 +538,46 @@ impl NodeHandle {
         self.put(NodeRequest::Peer(from, message), Some(permit))
     }
 
+    /// Returns an id that no request has had.
+    pub(crate) fn new_id(&self) -> replica::Client {
+        self.waiting.next_id.fetch_add(1, Ordering::Relaxed)
+    }
+
     /// Lets the leader execute a request. The replies count towards the memory of `client`.
     pub(crate) async fn write(&self, request: Request, client: Option<Arc<Client>>) -> Answer {
+        self.write_after(self.new_id(), None, request, client).await
+    }
+
+    /// Works like [`NodeHandle::write`] for the request `id`, which may be the
+    /// [successor](replica::Successor) of the one `after`.
+    pub(crate) async fn write_after(
+        &self,
+        id: replica::Client,
+        after: Option<replica::Client>,
+        request: Request,
+        client: Option<Arc<Client>>,
+    ) -> Answer {
         let bytes = request.size().max(self.clients.limit().bytes / MAX_WRITES);
-        let write = |sender| NodeRequest::Write(request, ResponseSender { client, ..sender });
-        self.admit(Consistency::Write, bytes, write).await
+        let write = |sender| {
+            NodeRequest::Write(
+                request,
+                ResponseSender {
+                    id,
+                    after,
+                    client,
+                    ..sender
+                },
+            )
+        };
+        let arrived = Instant::now();
+        let answer = self.admit(bytes, write).await;
+
+        // The connection repeats a refused successor, so its client notices nothing.
+        if after.is_none() || !matches!(answer, Answer::Refused(_) | Answer::NoLeader) {
+            self.metrics
+                .answered(Consistency::Write, &answer, arrived.elapsed());
+        }
+        answer
     }
 
     /// Works like [`NodeHandle::write`] for a request of the node itself, which needs no quota and
@@ -562,21 +603,20 @@ impl NodeHandle {
         if is_internal {
             return self.answer(None, read).await;
         }
-        self.admit(kind, bytes, read).await
+        let arrived = Instant::now();
+        let answer = self.admit(bytes, read).await;
+        self.metrics.answered(kind, &answer, arrived.elapsed());
+        answer
     }
 
-    /// Sends a request of `bytes` bytes once the clients' quota allows it, and counts its answer.
+    /// Sends a request of `bytes` bytes once the clients' quota allows it.
     async fn admit(
         &self,
-        kind: Consistency,
         bytes: usize,
         request: impl FnOnce(ResponseSender) -> NodeRequest,
     ) -> Answer {
-        let arrived = Instant::now();
         let permit = self.clients.acquire(bytes).await;
-        let answer = self.answer(Some(permit), request).await;
-        self.metrics.answered(kind, &answer, arrived.elapsed());
-        answer
+        self.answer(Some(permit), request).await
     }
 
     /// Takes a part of the clients' quota for a change with a size of `bytes`. Waits until enough
@@ -618,6 +658,8 @@ impl NodeHandle {
     ) -> Answer {
         let (answer, answered) = oneshot::channel();
         let responder = ResponseSender {
+            id: self.new_id(),
+            after: None,
             answer,
             permit,
             client: None,

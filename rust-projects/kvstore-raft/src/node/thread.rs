@@ -4,11 +4,10 @@
 //! ```text
 //!   clients, peers --> inbox --> step, step ..., execute --> messages that may be sent at once
 //!                                     |
-//!                                     '--> log: append all, one sync --> step(Persisted) --> messages that waited, answers
+//!                                     '--> log: append all --> another thread: sync
+//!                                                                   |
+//!                      messages that waited, answers <-- step(Persisted)
 //! ```
-//!
-//! Events that arrive during a sync are processed after it, and the next sync covers all of them.
-//! This is group commit without a timer.
 
 use std::collections::HashMap;
 use std::ops::RangeInclusive;
@@ -20,13 +19,14 @@ use raft_log::RaftLog;
 use redis_replica::{Answer, RedisReplica, Work};
 use replica::{
     Actions, AdminCommand, Client, Event, Now, OpenError, PeerMessage, Space, StateEngine,
-    StateMachineError, Stop,
+    StateMachineError, Stop, Successor,
 };
 use resp_server::StorageMetrics;
 use tokio::sync::oneshot;
 
 use super::cluster_state::{Leadership, Shared, TikvClock};
 use super::events::Observer;
+use super::log_syncs::{Append, LogSyncs};
 use super::peers::Peers;
 use super::request_queue::{
     DataStatus, MemberProgress, NodeHandle, NodeRequest, Report, RequestReceiver, ResponseSender,
@@ -40,9 +40,9 @@ use crate::data_dir::safe_points;
 use crate::metrics::Consistency;
 use crate::system::{now_ms, run_in_background};
 
-/// Maximum number of requests that are processed between two syncs of the log.
+/// Maximum number of requests that are processed between two appends to the log.
 const MAX_BATCH: usize = 4096;
-/// Maximum time for processing requests between two syncs of the log, so that slow reads do not
+/// Maximum time for processing requests between two appends to the log, so that slow reads do not
 /// delay heartbeats.
 const MAX_BATCH_TIME: Duration = Duration::from_millis(50);
 /// Maximum time that the thread waits for a request, and usual time between two measurements of the
@@ -51,6 +51,9 @@ const MAX_WAIT: Duration = Duration::from_millis(100);
 /// Time for which writes to the log wait for disk space, which a purge may free. Then the replica
 /// restarts without them.
 const MAX_UNWRITTEN_TIME: Duration = Duration::from_secs(2);
+/// Size of the largest entry that wakes blocked clients before its commit, in bytes. It is decoded
+/// once more for that.
+const MAX_ANNOUNCED_BYTES: usize = 1 << 20;
 /// The node warns if its disk has room for less than this number of bytes.
 const LITTLE_HEADROOM: u64 = 1 << 20;
 
@@ -83,8 +86,8 @@ pub enum NodeError {
     #[error("the address of a peer cannot be used: {0}")]
     PeerAddress(#[from] AddressError),
     /// The operating system has refused to start a thread.
-    #[error("cannot start the thread for scripts: {0}; raise the limit on threads or memory")]
-    ScriptThread(std::io::Error),
+    #[error("cannot start a thread: {0}; raise the limit on threads or memory")]
+    Thread(std::io::Error),
 }
 
 impl NodeError {
@@ -118,6 +121,7 @@ struct WaitingClient {
 pub(crate) struct Node {
     replica: RedisReplica,
     log: RaftLog,
+    syncs: LogSyncs,
     states: StateDirs,
     /// The writes that the log has not accepted yet. While the disk is full, they wait here, and a
     /// purge waits in `purge`.
@@ -132,7 +136,6 @@ pub(crate) struct Node {
     inbox: NodeHandle,
     incoming: Arc<RequestReceiver>,
     clients: HashMap<Client, WaitingClient>,
-    last_client: Client,
     workers: Workers,
     started: Instant,
     observer: Observer,
@@ -167,8 +170,8 @@ impl Node {
     ) -> Result<Self, NodeError> {
         let metrics = Arc::clone(inbox.metrics());
         let mut node = Self {
-            workers: Workers::start(replica.max_tasks(), &inbox)
-                .map_err(NodeError::ScriptThread)?,
+            workers: Workers::start(replica.max_tasks(), &inbox).map_err(NodeError::Thread)?,
+            syncs: LogSyncs::start(&inbox).map_err(NodeError::Thread)?,
             observer: Observer::new(replica.core(), metrics),
             last_at_start: replica.core().last(),
             replica,
@@ -184,7 +187,6 @@ impl Node {
             inbox,
             incoming,
             clients: HashMap::new(),
-            last_client: 0,
             started,
             leadership: Leadership::default(),
             actions: Vec::new(),
@@ -236,6 +238,7 @@ impl Node {
             // First take the messages that have arrived: a late tick could otherwise end the
             // leadership although the followers have answered.
             self.take(first)?;
+            self.finish_syncs()?;
             if is_due {
                 self.step(Event::Tick)?;
             }
@@ -288,6 +291,7 @@ impl Node {
     fn take(&mut self, first: Option<NodeRequest>) -> Result<(), NodeError> {
         let mut reads = Vec::new();
         let mut writes = Vec::new();
+        let mut successors = Vec::new();
         let mut proposals = Vec::new();
 
         let mut next = first;
@@ -300,8 +304,14 @@ impl Node {
                 NodeRequest::Write(request, answer) => {
                     // The metrics do not count the node's own writes.
                     let proposed = answer.has_quota().then(Instant::now);
-                    let client = self.client(answer, proposed);
-                    writes.push((client, request));
+                    match (answer.after, self.client(answer, proposed)) {
+                        (None, client) => writes.push((client, request)),
+                        (Some(after), client) => successors.push(Successor {
+                            client,
+                            request,
+                            after,
+                        }),
+                    }
                 }
                 NodeRequest::AdminCommand(admin_command, answer) => {
                     let client = self.client(answer, None);
@@ -349,16 +359,16 @@ impl Node {
             }
         }
 
-        if !reads.is_empty() {
-            self.step(Event::Read(reads))?;
-        }
-        if !writes.is_empty() {
-            self.step(Event::Write(writes))?;
-        }
-        if !proposals.is_empty() {
-            self.step(Event::Changes(proposals))?;
-        }
-        Ok(())
+        let events = [
+            (!reads.is_empty()).then_some(Event::Read(reads)),
+            (!writes.is_empty()).then_some(Event::Write(writes)),
+            (!successors.is_empty()).then_some(Event::WriteAfter(successors)),
+            (!proposals.is_empty()).then_some(Event::Changes(proposals)),
+        ];
+        events
+            .into_iter()
+            .flatten()
+            .try_for_each(|it| self.step(it))
     }
 
     /// Begins a read. Returns its client if it must ask the leader. A stale read must do so too if
@@ -436,13 +446,13 @@ impl Node {
 
     /// Registers a client that waits for an answer, and returns its id for the replica.
     fn client(&mut self, responder: ResponseSender, proposed: Option<Instant>) -> Client {
-        self.last_client += 1;
+        let client = responder.id;
         let waiting = WaitingClient {
             responder,
             proposed,
         };
-        self.clients.insert(self.last_client, waiting);
-        self.last_client
+        self.clients.insert(client, waiting);
+        client
     }
 
     fn now(&self) -> Now {
@@ -520,7 +530,8 @@ impl Node {
         Ok(())
     }
 
-    /// Tells the Redis clients about the applied changes, and passes on the messages.
+    /// Tells the Redis clients about the applied changes and the new entries, and passes on the
+    /// messages.
     fn report_applied(&self, actions: &mut Actions) {
         let changes = std::mem::take(&mut actions.applied);
         let broadcasts = std::mem::take(&mut actions.broadcasts);
@@ -532,6 +543,14 @@ impl Node {
                 if id > self.last_at_start {
                     clients.post(messages.into());
                 }
+            }
+
+            let waiters = clients.waiters();
+            let entries = actions.write.iter().flat_map(|write| &write.entries);
+            let announced =
+                entries.filter(|it| waiters.exist() && it.size() <= MAX_ANNOUNCED_BYTES);
+            for changes in announced.filter_map(replica::changes_of) {
+                waiters.announce(changes.ops());
             }
         }
     }
@@ -569,10 +588,7 @@ impl Node {
         }
     }
 
-    /// Appends all entries that the replica has returned since the last call of this function, and
-    /// syncs the log once. The sync can lead to new entries. They wait for the next call,
-    /// because clients must be served in between: a single node commits each entry with the sync,
-    /// and at once proposes the next one while keys expire.
+    /// Appends all entries that the replica has returned since the last call of this function.
     fn handle_actions(&mut self) -> Result<(), NodeError> {
         if self.log.keep_purged(self.replica.first_kept()) {
             self.states.write_log(|| self.log.reclaim())?;
@@ -609,7 +625,8 @@ impl Node {
         }
     }
 
-    /// Appends `writes` to the log and syncs it. Keeps them in `unwritten` if the disk is too full.
+    /// Appends `writes` to the log and requests a sync. Keeps them in `unwritten` if the disk is
+    /// too full.
     fn append(&mut self, writes: Vec<raft::Write>) -> Result<(), NodeError> {
         let Some(number) = writes.last().map(|write| write.number) else {
             return Ok(());
@@ -617,7 +634,7 @@ impl Node {
 
         let entries = || writes.iter().flat_map(|write| &write.entries);
         let bytes = entries().map(raft::Entry::size).sum::<usize>() as u64;
-        let append_began = Instant::now();
+        let began = Instant::now();
         if !self.states.append_log(bytes, || self.log.append(&writes))? {
             self.unwritten = writes;
             self.unwritten_since.get_or_insert_with(Instant::now);
@@ -627,17 +644,33 @@ impl Node {
 
         let metrics = self.inbox.metrics();
         metrics.log_appends.inc();
-        metrics.log_entries.inc_by(entries().count() as u64);
-        let began = Instant::now();
-        self.log.sync()?;
-        metrics.log_sync.observe(began.elapsed());
+        let entries = entries().count();
+        metrics.log_entries.inc_by(entries as u64);
+        let append = Append {
+            number,
+            bytes,
+            began,
+        };
+        self.inbox
+            .disk_speeds()
+            .record(bytes, began, Instant::now());
+        self.syncs.request(&self.log, append, entries);
+        Ok(())
+    }
 
-        let speeds = self.inbox.disk_speeds();
-        speeds.record(bytes, append_began, Instant::now());
-        // Begin the transfer first. Entries that are proposed after this sync would need another
-        // one, and the transfer would time out.
-        self.transfer_if_disk_is_slow()?;
-        self.step(Event::Persisted(number))
+    /// Tells the replica which writes have become durable. Waits for a sync that is overdue.
+    fn finish_syncs(&mut self) -> Result<(), NodeError> {
+        let mut durable = self.syncs.take_durable()?;
+        if let Some(overdue) = self.syncs.take_overdue() {
+            self.log.sync()?;
+            let speeds = self.inbox.disk_speeds();
+            speeds.record(overdue.bytes, overdue.began, Instant::now());
+            // Begin the transfer first. Entries that are proposed after this sync would need
+            // another one, and the transfer would time out.
+            self.transfer_if_disk_is_slow()?;
+            durable = Some(overdue.number);
+        }
+        durable.map_or(Ok(()), |number| self.step(Event::Persisted(number)))
     }
 
     /// Transfers the leadership if this node leads, its disk is slow, and a majority has fast
@@ -661,9 +694,8 @@ impl Node {
         );
         // No client waits for the answer. If the transfer fails, the next slow operation starts
         // another one.
-        self.last_client += 1;
         self.step_replica(Event::AdminCommand(
-            self.last_client,
+            self.inbox.new_id(),
             AdminCommand::Transfer(Some(to)),
         ))
     }

@@ -95,7 +95,7 @@ impl RunError {
                 | BootstrapError::OtherToken(_)
                 | BootstrapError::ShortToken,
             ) => MISUSE,
-            Self::Node(NodeError::PeerAddress(_) | NodeError::ScriptThread(_)) => FAILURE,
+            Self::Node(NodeError::PeerAddress(_) | NodeError::Thread(_)) => FAILURE,
             Self::Node(_) | Self::Untrusted { .. } => DATA_FAILURE,
             Self::DataDir(error) | Self::Bootstrap(BootstrapError::DataDir(error))
                 if error.is_fatal() =>

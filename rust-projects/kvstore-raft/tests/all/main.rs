@@ -12,6 +12,7 @@ mod first_contact;
 mod logs;
 mod memory;
 mod operating;
+mod pipelines;
 mod readme;
 mod rollback;
 mod scripts;

@@ -549,6 +549,10 @@ impl Durability for FjallEngine {
         Some(Box::new(View::latest(&self.latest.store)))
     }
 
+    fn acknowledged_snapshot(&self) -> Option<Box<dyn Reader + Send + Sync>> {
+        self.snapshot().ok()
+    }
+
     fn applied(&self) -> Seq {
         self.flusher.applied()
     }

@@ -9,8 +9,8 @@
 //! # What it guarantees
 //!
 //! [`FaultFs::crash`] preserves only what [`super`] promises: bytes after [`File::sync_data`]
-//! returned, and names after [`FileSystem::sync_dir`] returned. The seed decides which parts of all
-//! other changes survive. The same operations and the same seed give the same result.
+//! began and succeeded, and names after [`FileSystem::sync_dir`] returned. The seed decides which
+//! parts of all other changes survive. The same operations and the same seed give the same result.
 //!
 //! # Limits
 //!
@@ -199,12 +199,26 @@ impl FaultFs {
     /// Makes [`File::sync_data`] wait until [`FaultFs::release_syncs`], so that a test can examine
     /// the state during a sync.
     pub fn hold_syncs(&self) {
-        self.state().syncs_held = true;
+        self.state().held_syncs.get_or_insert_default();
+    }
+
+    /// Returns the number of syncs that have begun since [`FaultFs::hold_syncs`].
+    pub fn held_syncs(&self) -> usize {
+        self.state().held_syncs.as_ref().map_or(0, Vec::len)
+    }
+
+    /// Lets one of these syncs continue. `number` counts them from 0.
+    ///
+    /// # Panics
+    /// If that sync has not begun.
+    pub fn release_sync(&self, number: usize) {
+        self.state().held_syncs.as_mut().expect("syncs are held")[number] = false;
+        self.shared.released.notify_all();
     }
 
     /// Lets the syncs continue that wait because of [`FaultFs::hold_syncs`].
     pub fn release_syncs(&self) {
-        self.state().syncs_held = false;
+        self.state().held_syncs = None;
         self.shared.released.notify_all();
     }
 

@@ -8,13 +8,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use super::commit::CommitMode;
 use super::format::{HEADER_LEN, Header, SegmentKind};
 use super::hint::hint_path;
 use super::report::{FindingKind, Report};
 use super::segment::{Segment, is_log};
 use super::segment_list;
 use super::shared::EngineInner;
-use super::write::CommitMode;
 use super::{IDENTITY, Options};
 use crate::file::{File, FileSystem};
 use crate::{Error, Identity, Result, log};

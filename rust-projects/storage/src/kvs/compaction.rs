@@ -19,6 +19,7 @@ use std::sync::atomic::Ordering;
 
 use parking_lot::MutexGuard;
 
+use super::commit::CommitMode;
 use super::format::{Change, Frame, PlacedRecord, version_len};
 use super::frames::Frames;
 use super::hint::hint_path;
@@ -30,7 +31,6 @@ use super::plan::{Move, Plan, RangeMove, Replaced};
 use super::reserve::Purpose;
 use super::segment::{self, PinnedRecords, Segment};
 use super::shared::{EngineInner, Writer};
-use super::write::CommitMode;
 use crate::{Error, Result};
 
 /// Number of records that compaction handles at a time, for example each time it takes the writer's

@@ -7,13 +7,13 @@ use std::sync::atomic::Ordering;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use super::commit::CommitMode;
 use super::compaction::{Activity, Pace};
 use super::hint::write_hint;
 use super::scrub::{self, Scrubber};
 use super::segment::Segment;
 use super::shared::EngineInner;
 use super::signal::BUSY_READS;
-use super::write::CommitMode;
 use crate::{Error, Result, SyncPolicy};
 
 /// Interval at which the maintenance thread looks for work.

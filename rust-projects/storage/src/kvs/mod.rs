@@ -25,7 +25,7 @@
 //!
 //! ```text
 //!  submit -- encode frame, index it, applied += 1 --> pending --+
-//!                                                               | commit (one at a time): write, fdatasync,
+//!                                                               | commit: write (one at a time), fdatasync,
 //!  readers <-- visible (acknowledged) <-------------------------+ visible = value of applied when the commit began
 //!     |
 //!     +-- index (key -> seq, segment, offset) --> ring of pending frames, else cached blocks, else the file
@@ -38,7 +38,7 @@
 //! | `verify`, `inspect`, `walk`, `repair` | finding damage and salvaging what is intact |
 //! | `maintenance`, `compaction`, `output`, `scrub`, `checkpoint`, `loader` | background work and copies |
 //! | `recovery`, `hint_stream`, `sweep`, `segment_list` | which data is valid after a crash |
-//! | `write`, `apply`, `read`, `prefetch`, `clearing`, `pressure` | the write path and the read path |
+//! | `write`, `apply`, `commit`, `read`, `prefetch`, `clearing`, `pressure` | the write path and the read path |
 //! | `shared` | the state of an open engine |
 //! | `cache`, `eviction`, `pending`, `snapshot`, `signal`, `plan` | the parts of this state |
 //! | `segment`, `block`, `hint`, `reserve` | files |
@@ -49,6 +49,7 @@ mod block;
 mod cache;
 mod checkpoint;
 mod clearing;
+mod commit;
 mod compaction;
 mod eviction;
 pub mod format;
@@ -105,6 +106,7 @@ pub use verify::verify;
 
 use self::cache::Cache;
 use self::clearing::Clearings;
+use self::commit::CommitMode;
 use self::compaction::Activity;
 use self::format::IDENTITY;
 use self::hint::{hint_path, write_hint};
@@ -114,10 +116,9 @@ use self::pressure::Repacking;
 use self::read::{Pin, Position, View};
 use self::recovery::{Recovered, recover};
 use self::segment::{Segment, SegmentSet, segment_id};
-use self::shared::{Counters, EngineInner, Group, Writer};
+use self::shared::{Committer, Counters, EngineInner, Group, Writer};
 use self::signal::Signal;
 use self::snapshot::Registry;
-use self::write::CommitMode;
 use crate::file::{DirLock, FileSystem};
 use crate::{
     Batch, Checkpoint, Durability, Engine, EngineKind, Error, ForwardsReads, Identity, Limits,
@@ -372,10 +373,13 @@ fn shared_state(
             stall_end: None,
             spare: Vec::new(),
         }),
-        committer: Mutex::default(),
+        committer: Mutex::new(Committer {
+            written: recovered.seq,
+            ..Committer::default()
+        }),
         group: Group::default(),
         signal: Signal::default(),
-        syncing: Mutex::new(()),
+        acknowledging: Mutex::new(()),
         rotation: Mutex::new(()),
         housekeeping: Mutex::new(None),
         checkpointing: Mutex::new(()),
@@ -531,6 +535,10 @@ impl Durability for LogEngine {
         };
         let shared = Arc::clone(&self.shared);
         Some(Box::new(View { shared, position }))
+    }
+
+    fn acknowledged_snapshot(&self) -> Option<Box<dyn Reader + Send + Sync>> {
+        self.snapshot().ok()
     }
 
     fn applied(&self) -> Seq {

@@ -5,7 +5,7 @@
 //!    reported with file and offset.
 //! 2. The last segment, unless it was closed cleanly, is first copied to a new file, because its
 //!    bytes may be in the page cache only. It may end in frames that were never acknowledged as
-//!    durable; these are cut off and reported.
+//!    durable; these are cut off and reported. Zeros at its end are cut off silently.
 //! 3. The sorted records of all segments are merged key by key: the highest sequence number wins,
 //!    and the other puts are counted as stale. The index is built in key order. Only a
 //!    [window](super::hint_stream) of each segment's records is in memory meanwhile.
@@ -213,7 +213,7 @@ fn open_segment(
     if let Some(damage) = &mut scan.damage {
         damage.durable = damage.durable.max(durable);
         check_torn(path, damage, is_tail)?;
-        recovery.cut = Some(CutTail {
+        recovery.cut = (damage.what != log::ONLY_ZEROS).then(|| CutTail {
             path: path.to_owned(),
             offset: scan.end,
             bytes: len - scan.end,

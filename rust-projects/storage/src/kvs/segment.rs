@@ -155,6 +155,13 @@ impl Segment {
         }
     }
 
+    pub(super) fn file(&self) -> Result<Arc<dyn File>> {
+        match &**self.handle.load() {
+            Handle::Open(file) => Ok(Arc::clone(file)),
+            Handle::Closed(files) => files.open(&self.path),
+        }
+    }
+
     /// Opens the file again after it was renamed, so that error messages contain its final name.
     pub(super) fn reopen_file(&self, files: &dyn FileSystem) {
         if let Ok(file) = files.open(&self.path) {
@@ -245,7 +252,7 @@ impl Segment {
         self.sealed.load(Ordering::Acquire)
     }
 
-    /// Appends frames at `offset`, the current end of the segment. Written bytes are never
+    /// Appends frames at `offset`, the current end of the segment. Frames are never
     /// overwritten, so they can be cached.
     pub(super) fn write(&self, bytes: &[u8], offset: u64) -> Result<()> {
         invariant!(offset == self.size(), "a segment only grows");
@@ -257,26 +264,23 @@ impl Segment {
         Ok(())
     }
 
-    /// Forces everything written so far to the disk.
-    pub(super) fn sync(&self) -> Result<()> {
-        let len = self.size();
-        self.with_file(|file| file.sync_data())?;
-        // Another sync may have finished meanwhile, with a higher offset.
-        self.synced.fetch_max(len, Ordering::AcqRel);
-        Ok(())
-    }
-
     /// Ends the segment with a durable footer, which contains the sequence number `seq`.
     pub(super) fn seal(&self, seq: u64) -> Result<()> {
         if self.is_sealed() {
             return Ok(());
         }
 
-        let offset = self.size();
         // The footer states that everything before it is durable, so sync that first.
-        self.sync()?;
+        self.with_file(|file| file.sync_data())?;
+        self.add_footer(seq)
+    }
+
+    /// Works like [`Segment::seal`] for a segment whose frames are durable.
+    pub(super) fn add_footer(&self, seq: u64) -> Result<()> {
+        let offset = self.size();
         self.write(&log::footer(self.header.salt, offset, seq), offset)?;
-        self.sync()?;
+        self.with_file(|file| file.sync_data())?;
+        self.synced.store(self.size(), Ordering::Release);
         self.sealed.store(true, Ordering::Release);
         Ok(())
     }

@@ -9,7 +9,7 @@
 //! 2. `housekeeping`
 //! 3. `committer`, `rotation`, `listed`
 //! 4. `writer`, the lock of the [`Reserve`]
-//! 5. `syncing`, a slot of the [`Ring`], a node of the [`Index`]
+//! 5. `acknowledging`, a slot of the [`Ring`], a node of the [`Index`]
 //! 6. the lock of the [`Registry`], that of a snapshot's cached counts
 
 use std::collections::BTreeMap;
@@ -35,6 +35,7 @@ use super::segment::{Segment, SegmentSet, unreadable_as_damage};
 use super::signal::Signal;
 use super::snapshot::Registry;
 use crate::file::DirLock;
+use crate::log::{Syncs, Zeros};
 use crate::pool::Yielding;
 use crate::{Error, Result, Seq, Usage};
 
@@ -60,15 +61,14 @@ pub(super) struct EngineInner {
     /// Background work takes this lock for one slice after the other. It unlocks fairly, which the
     /// standard library's mutex cannot, so that a client does not wait until all slices are done.
     pub(super) writer: parking_lot::Mutex<Writer>,
-    /// Held while batches are written to a file, and while their commit syncs it.
+    /// Held while batches are written to a file, and while a segment is sealed.
     pub(super) committer: Mutex<Committer>,
     pub(super) group: Group,
     /// Wakes the background threads.
     pub(super) signal: Signal,
-    /// Held during each sync of a segment. Linux reports a failed sync only once per open file: of
-    /// two concurrent syncs, the second would succeed and treat lost data as durable (S1 in
-    /// `docs/internals/bug-classes.md`).
-    pub(super) syncing: Mutex<()>,
+    /// Held while `visible` grows, and while an error poisons the engine. So the readers of a
+    /// failed engine see no further change.
+    pub(super) acknowledging: Mutex<()>,
     /// Held by the thread that allocates disk space for a segment, or creates the next segment.
     pub(super) rotation: Mutex<()>,
     /// Held during compaction, checkpoints and the writing of hint files, so that compaction does
@@ -206,10 +206,21 @@ pub(super) struct Group {
 /// The state of the committer: the thread that writes frames to the log.
 #[derive(Debug, Default)]
 pub(super) struct Committer {
-    /// The segment that contains the last written frame; `None` if there is none, or if the
-    /// segment is complete.
-    pub(super) last: Option<Arc<Segment>>,
+    /// Position of the last written batch.
+    pub(super) written: Seq,
+    /// The end of the last written frame; `None` if there is none, or if its segment is complete.
+    pub(super) end: Option<LogEnd>,
+    /// The zeros after it.
+    pub(super) zeros: Zeros,
     pub(super) buffer: Vec<u8>,
+}
+
+/// A place up to which the log is written.
+#[derive(Debug, Clone)]
+pub(super) struct LogEnd {
+    pub(super) segment: Arc<Segment>,
+    pub(super) offset: u64,
+    pub(super) syncs: Arc<Syncs>,
 }
 
 impl Yielding for EngineInner {
@@ -247,6 +258,7 @@ impl EngineInner {
     /// or sync the content of the disk is unknown (S1 in `docs/internals/bug-classes.md`). Returns
     /// [`Error::Poisoned`].
     pub(super) fn poison(&self, error: &Error) -> Error {
+        let _acknowledging = self.acknowledging.lock();
         let cause = self.poison.get_or_init(|| error.to_string());
         Error::Poisoned {
             cause: cause.clone(),

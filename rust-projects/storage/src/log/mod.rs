@@ -20,6 +20,7 @@
 //!   reserved space ([`create_segment`]).
 //! - The last writes of an earlier process are made durable before they are used, also after a
 //!   failed sync ([`save_segment`]).
+//! - Syncs may overlap. If one fails, no later one succeeds ([`Syncs`]).
 //!
 //! # Limits
 //!
@@ -39,7 +40,9 @@
 mod codec;
 mod frame;
 mod segment;
+mod syncs;
 mod tail;
+mod zeros;
 
 pub use codec::{Cursor, put_varint, varint_len};
 pub use frame::{
@@ -49,7 +52,9 @@ pub use segment::{
     HEADER_LEN, SegmentHeader, allocate_ahead, create_segment, fit_segment_bytes, is_temporary,
     salt, save_segment, segment_id, segment_path, temporary_path,
 };
-pub use tail::{Damage, Piece, Pieces, tail_candidates};
+pub use syncs::Syncs;
+pub use tail::{Damage, ONLY_ZEROS, Piece, Pieces, tail_candidates};
+pub use zeros::Zeros;
 
 /// The constants in which the formats that share this layer differ.
 #[derive(Debug, Clone, Copy)]

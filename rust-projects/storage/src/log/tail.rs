@@ -5,6 +5,10 @@ use super::Layout;
 use super::frame::RawFrame;
 use super::segment::HEADER_LEN;
 
+/// The description of invalid bytes that are all zero, up to the end of the file. At the end of a
+/// log they are normal: see [`Zeros`](super::Zeros).
+pub const ONLY_ZEROS: &str = "the rest of the file contains only zeros";
+
 /// A part of a segment that is not a valid frame.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Damage {
@@ -53,6 +57,8 @@ pub struct Pieces<'a, T, A> {
     layout: &'a Layout,
     salt: u64,
     position: usize,
+    /// Offset from which all bytes are zero.
+    zeros: usize,
     accept: A,
     /// An intact frame at `position`, found by the search after invalid bytes.
     ahead: Option<(RawFrame<'a>, T)>,
@@ -70,6 +76,10 @@ where
             layout,
             salt,
             position: HEADER_LEN,
+            zeros: bytes
+                .iter()
+                .rposition(|&byte| byte != 0)
+                .map_or(0, |at| at + 1),
             accept,
             ahead: None,
         }
@@ -104,18 +114,16 @@ where
         let start = self.position;
         let what = match self.intact_at(start) {
             Ok(found) => return Some(self.frame(found)),
+            Err(_) if start >= self.zeros => ONLY_ZEROS.to_owned(),
             Err(what) => what,
         };
 
         // The length in a damaged frame may be wrong, so search for the next frame byte by byte.
-        self.position += 1;
-        while self.position < self.bytes.len() {
-            if let Ok(found) = self.intact_at(self.position) {
-                self.ahead = Some(found);
-                break;
-            }
-            self.position += 1;
-        }
+        self.ahead = (start + 1..self.zeros).find_map(|position| self.intact_at(position).ok());
+        self.position = match &self.ahead {
+            Some((raw, _)) => raw.offset as usize,
+            None => self.bytes.len(),
+        };
         Some(Piece::Bad {
             offset: start as u64,
             bytes: (self.position - start) as u64,

@@ -14,6 +14,7 @@ mod kvs_full_disk;
 mod kvs_memory;
 mod kvs_open_cost;
 mod kvs_race;
+mod kvs_syncs;
 mod lost_writes;
 mod model;
 mod model_crash;

@@ -148,6 +148,7 @@ pub(crate) fn kind(event: &Event) -> u64 {
         Event::Peer(from, _) => 2 | from << 8,
         Event::Snapshot(envelope, staged) => 3 | envelope.from << 8 | staged.last().index << 16,
         Event::Write(requests) => 4 | (requests.len() as u64) << 8,
+        Event::WriteAfter(requests) => 21 | (requests.len() as u64) << 8,
         Event::Read(requests) => 5 | requests.first().map_or(0, |client| client << 8),
         Event::Persisted(number) => 6 | number << 8,
         Event::Flushed(index) => 7 | index << 8,

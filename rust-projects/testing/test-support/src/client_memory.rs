@@ -51,11 +51,7 @@ pub fn check_client_memory_budget(port: u16, process: u32) {
         let evicted = info_number(port, "evicted_clients");
         let clients: Vec<_> = (0..CLIENTS).map(|_| send(port, &requests)).collect();
         until(&format!("clients with {name} are evicted"), || {
-            let busy = clients
-                .iter()
-                .filter(|client| is_told_to_retry(client))
-                .count() as u64;
-            (info_number(port, "evicted_clients") + busy >= evicted + CLIENTS - 1).then_some(())
+            (info_number(port, "evicted_clients") >= evicted + CLIENTS - 1).then_some(())
         });
         assert_eq!(call(&mut small_client, &["EXISTS", "k"]), Reply::Integer(1));
         drop(clients);
@@ -66,14 +62,6 @@ pub fn check_client_memory_budget(port: u16, process: u32) {
 
     let grown = memory_bytes(process, "VmHWM").saturating_sub(before) >> 20;
     assert!(grown < 200, "the server grew by {grown} MiB");
-}
-
-/// Returns true if the first reply is `BUSY`: the request has waited too long for the others'
-/// memory.
-fn is_told_to_retry(client: &TcpStream) -> bool {
-    let mut start = [0; 5];
-    client.set_nonblocking(true).expect("the socket is open");
-    client.peek(&mut start).is_ok() && start == *b"-BUSY"
 }
 
 fn send(port: u16, requests: &str) -> TcpStream {

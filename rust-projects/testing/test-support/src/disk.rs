@@ -7,7 +7,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use rustix::fs::{FallocateFlags, fallocate, statvfs};
+use rustix::fs::{FallocateFlags, fallocate, major, minor, statvfs};
 use rustix::ioctl::{Opcode, Setter, ioctl, opcode};
 
 const FILLER: &str = "filler";
@@ -75,6 +75,21 @@ impl SmallDisk {
         unsafe { ioctl(root, Setter::<EXT4_IOC_SHUTDOWN, u32>::new(NO_LOG_FLUSH)) }?;
         run(Command::new("umount").arg(&self.dir))?;
         run(Command::new("mount").arg("-oloop").args([image, &self.dir]))
+    }
+
+    /// Returns how often the loop device has flushed its cache.
+    ///
+    /// # Errors
+    /// The disk is in memory; I/O errors.
+    pub fn flushes(&self) -> io::Result<u64> {
+        // See `Documentation/block/stat.rst` in Linux.
+        const FLUSH_FIELD: usize = 15;
+
+        let device = self.dir.metadata()?.dev();
+        let path = format!("/sys/dev/block/{}:{}/stat", major(device), minor(device));
+        let stat = std::fs::read_to_string(path)?;
+        let field = stat.split_whitespace().nth(FLUSH_FIELD).unwrap_or_default();
+        field.parse().map_err(io::Error::other)
     }
 
     fn filler(&self) -> PathBuf {

@@ -29,6 +29,7 @@ mod scenarios;
 pub mod scripts;
 mod seeds;
 mod server;
+mod slow_syncs;
 pub mod status_page;
 pub mod tracking;
 pub mod waiting;
@@ -62,6 +63,7 @@ pub use rustix::process::Signal;
 pub use scenarios::{check_scenarios, scenarios, show_next_reply, show_reply};
 pub use seeds::{Seeds, failed_seed, seeds};
 pub use server::{RawConnection, Server};
+pub use slow_syncs::SlowSyncs;
 
 /// Returns the size of a test: `full` with `KEYPROOF_FULL_TESTS=1`, and otherwise `default`.
 pub fn size<T>(default: T, full: T) -> T {

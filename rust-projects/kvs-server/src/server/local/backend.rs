@@ -7,7 +7,7 @@ use commands::keyspace::PREFETCH_KEYS;
 use commands::{Command, CommandId, waiting};
 use executor::{Budget, Effects, Request, View, Watch, coarse_time};
 use resp::Reply;
-use resp_server::{Backend, Client, Executed, ServerInfo, Session};
+use resp_server::{Backend, Client, Commit, Executed, ServerInfo, Session};
 use storage::{Seq, SyncPolicy};
 
 use super::Store;
@@ -82,6 +82,7 @@ impl LocalBackend {
 
         let store = Arc::clone(&self.store);
         let mut warm_ups = 0;
+        let mut may_ignore_pending = self.uncommitted.requests == 0;
         loop {
             let reads = if warm_ups < MAX_WARM_UPS {
                 Reads::CachedOnly
@@ -89,7 +90,7 @@ impl LocalBackend {
                 Reads::MayWait
             };
             let gate_guard = store.gate.read().await;
-            let (position, retry) = self.take_turn(requests, reads, executed);
+            let (position, retry) = self.take_turn(requests, reads, may_ignore_pending, executed);
             drop(gate_guard);
 
             match retry {
@@ -105,7 +106,8 @@ impl LocalBackend {
                     store.warm_up(next).await;
                     warm_ups += 1;
                 }
-                None => self.client.wait_for_memory().await,
+                Some(RetryReason::Expiry) => may_ignore_pending = false,
+                Some(RetryReason::Memory) | None => self.client.wait_for_memory().await,
             }
         }
     }
@@ -123,19 +125,43 @@ impl LocalBackend {
         self.execute(requests, executed).await
     }
 
-    /// Waits until `position` is durable, and delivers the messages up to it. The error is the
-    /// reply to each of the waiting `requests`.
-    async fn wait_for_commit(&self, position: Seq, requests: usize) -> Result<(), Reply> {
-        let result = self.store.host.committer.wait(position, requests).await;
-        self.store.outbox.flush(&self.store.host);
-        result.map_err(|unknown| Reply::error(unknown.to_string()))
+    /// Makes the `executed` replies wait until `position` is durable.
+    fn hold_replies(&self, position: Seq, executed: &mut Executed) {
+        let store = Arc::clone(&self.store);
+        let mut replies = std::mem::take(&mut executed.replies);
+        executed.commit = Some(Commit {
+            requests: replies.len(),
+            reply_bytes: replies.iter().map(Reply::memory_bytes).sum(),
+            replies: Box::pin(async move {
+                store.release_replies(position, &mut replies).await;
+                replies
+            }),
+        });
+    }
+
+    /// Takes a turn unless it would have to wait. Returns the position that must be durable before
+    /// the replies are sent.
+    fn try_turn(&mut self, requests: &[Request], executed: &mut Executed) -> Option<Seq> {
+        if self.store.host.engine.write_stall().is_some() {
+            return None;
+        }
+
+        let _gate_guard = Arc::clone(&self.store.gate).try_read_owned().ok()?;
+        // The client's own writes may be pending.
+        let may_ignore_pending = false;
+        let (position, _) =
+            self.take_turn(requests, Reads::CachedOnly, may_ignore_pending, executed);
+        (!executed.replies.is_empty()).then_some(position)
     }
 
     /// Executes a long read without the lock. Returns the position that must be durable before the
     /// reply is sent; `None` if the read needs a turn after all.
     async fn read_snapshot(&mut self, request: &Request, executed: &mut Executed) -> Option<Seq> {
-        let client = Arc::clone(&self.client);
-        let mut read = self.store.read_snapshot(request.clone(), client).await?;
+        let may_ignore_pending = self.uncommitted.requests == 0;
+        let reading = self
+            .store
+            .read_snapshot(request, &self.client, may_ignore_pending);
+        let mut read = reading.await?;
         self.long_read = first_command(request).filter(|_| read.was_long);
         executed.durations.push(read.duration);
 
@@ -169,6 +195,7 @@ impl LocalBackend {
     /// Executes `request` on another thread, while all other turns wait at the gate. Returns the
     /// position that must be durable before the reply is sent.
     async fn run_long_script(&mut self, request: &Request, executed: &mut Executed) -> Seq {
+        self.client.wait_for_memory().await;
         let closed_gate = Arc::clone(&self.store.gate).write_owned().await;
         let store = Arc::clone(&self.store);
         let request = request.clone();
@@ -197,17 +224,26 @@ impl LocalBackend {
 
     /// Executes requests until the turn ends, or until one of them must be retried. `reads`
     /// applies to the first one. Returns the position that must be durable before the replies are
-    /// sent. Executes nothing while the clients use too much memory.
+    /// sent. May execute nothing while the clients use too much memory.
     fn take_turn(
         &mut self,
         requests: &[Request],
         mut reads: Reads,
+        may_ignore_pending: bool,
         executed: &mut Executed,
     ) -> (Seq, Option<RetryReason>) {
         let mut locked = LockedStore::new(&self.store);
         // Check this under the lock, so that several threads cannot each add a large reply.
+        let mut max_reply_bytes = TURN_REPLY_BYTES;
         if self.client.is_paused() {
-            return (0, None);
+            if self.client.must_pause() {
+                return (0, None);
+            }
+            locked.pause();
+            max_reply_bytes = Budget::SMALL_REPLY_BYTES;
+        }
+        if may_ignore_pending {
+            locked.ignore_pending_writes(requests);
         }
 
         let replies = &mut executed.replies;
@@ -217,7 +253,7 @@ impl LocalBackend {
         let mut reply_bytes = 0;
         for (index, request) in requests.iter().enumerate() {
             if index % PREFETCH_KEYS == 0 {
-                Request::prefetch(&requests[index..], self.store.host.engine.latest());
+                locked.prefetch(&requests[index..]);
             }
             retry = locked.execute(request, reads, replies);
             if retry.is_some() {
@@ -230,7 +266,7 @@ impl LocalBackend {
             began = ended;
             reads = Reads::CachedOnly;
 
-            if reply_bytes >= TURN_REPLY_BYTES
+            if reply_bytes >= max_reply_bytes
                 || locked.read_bytes >= TURN_READ_BYTES
                 || ended >= deadline
             {
@@ -240,6 +276,24 @@ impl LocalBackend {
 
         self.client.count_replies(reply_bytes);
         (locked.finish(replies), retry)
+    }
+}
+
+impl Store {
+    /// Waits until `position` is durable, and delivers the messages up to it. The error is the
+    /// reply to each of the waiting `requests`.
+    async fn wait_for_commit(&self, position: Seq, requests: usize) -> Result<(), Reply> {
+        let result = self.host.committer.wait(position, requests).await;
+        self.outbox.flush(&self.host);
+        result.map_err(|unknown| Reply::error(unknown.to_string()))
+    }
+
+    /// Waits until `replies`, which depend on the changes up to `position`, may be sent.
+    async fn release_replies(&self, position: Seq, replies: &mut [Reply]) {
+        if let Err(error) = self.wait_for_commit(position, replies.len()).await {
+            // Each of these replies may be based on data that was lost.
+            replies.fill(error);
+        }
     }
 }
 
@@ -258,11 +312,23 @@ impl Backend for LocalBackend {
             Some(_) => Box::pin(self.execute_in_stall(requests, executed)).await,
         };
 
-        let replies = &mut executed.replies;
-        executed.was_immediate = self.store.host.committer.has_acknowledged(position);
-        if let Err(error) = self.wait_for_commit(position, replies.len()).await {
-            // Each of these replies may be based on data that was lost.
-            replies.fill(error);
+        let committer = &self.store.host.committer;
+        executed.was_immediate = committer.has_acknowledged(position);
+        if committer.syncs() && !executed.was_immediate {
+            self.hold_replies(position, executed);
+        } else {
+            let replies = &mut executed.replies;
+            self.store.release_replies(position, replies).await;
+        }
+    }
+
+    fn submit_next(&mut self, requests: &[Request], executed: &mut Executed) {
+        // Do not begin a request that would soon be discarded.
+        let first = &requests[0];
+        let is_long = (self.expects_long_script && first.can_be_slow())
+            || (self.long_read.is_some() && self.long_read == first_command(first));
+        if !is_long && let Some(position) = self.try_turn(requests, executed) {
+            self.hold_replies(position, executed);
         }
     }
 
@@ -270,17 +336,9 @@ impl Backend for LocalBackend {
         if self.uncommitted.reply_bytes >= TURN_REPLY_BYTES || self.uncommitted.time >= TURN_TIME {
             return None;
         }
-        if self.store.host.engine.write_stall().is_some() {
-            return None;
-        }
 
-        let _gate_guard = Arc::clone(&self.store.gate).try_read_owned().ok()?;
         let mut executed = Executed::default();
-        let (position, _) = self.take_turn(
-            std::slice::from_ref(request),
-            Reads::CachedOnly,
-            &mut executed,
-        );
+        let position = self.try_turn(std::slice::from_ref(request), &mut executed)?;
         let reply = executed.replies.pop_if(|it| !waiting::is_nothing(it))?;
 
         let uncommitted = &mut self.uncommitted;
@@ -295,7 +353,7 @@ impl Backend for LocalBackend {
         let Uncommitted {
             position, requests, ..
         } = std::mem::take(&mut self.uncommitted);
-        self.wait_for_commit(position, requests).await
+        self.store.wait_for_commit(position, requests).await
     }
 
     async fn kill_script(&mut self) -> Result<bool, Reply> {

@@ -66,10 +66,12 @@ impl ClockUpdater {
     }
 
     /// Sets the Unix time to the wall clock if they have differed for some seconds. The caller must
-    /// first remove all expired keys, because they would exist again if the time goes back.
-    pub(crate) fn follow_wall_clock(&mut self) {
+    /// first remove all expired keys, because they would exist again if the time goes back. Returns
+    /// true if it has set the time.
+    pub(crate) fn follow_wall_clock(&mut self) -> bool {
         let skew_ms = self.clock.skew_ms();
-        if self.jump.persists(self.clock.started.elapsed(), skew_ms) {
+        let has_jumped = self.jump.persists(self.clock.started.elapsed(), skew_ms);
+        if has_jumped {
             self.clock.offset_ms.fetch_add(skew_ms, Ordering::Relaxed);
             if skew_ms.unsigned_abs() > MAX_SKEW_MS {
                 tracing::warn!(
@@ -78,6 +80,7 @@ impl ClockUpdater {
                 );
             }
         }
+        has_jumped
     }
 
     /// Saves the time for the next start: regularly while keys have TTLs, and at once if the wall

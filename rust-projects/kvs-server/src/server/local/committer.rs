@@ -1,45 +1,27 @@
 //! Makes changes durable, and notifies the connections that wait for this.
 //!
-//! Under [`SyncPolicy::Always`], a separate thread commits. While it waits for the disk,
-//! connections continue to execute commands, and the next commit covers all of them (group commit).
-//! Under the other policies, a commit only passes bytes to the operating system. This is cheaper
-//! than waking a thread, so the connection does it itself.
+//! Under [`SyncPolicy::Always`], [`SyncThreads`] commit. While they wait for the disk, connections
+//! continue to execute commands, and the next commit covers all of them (group commit). Under the
+//! other policies, a commit only passes bytes to the operating system. This is cheaper than waking
+//! a thread, so the connection does it itself.
 //!
-//! Waking a task from a thread outside the runtime costs a system call. So the thread wakes a
-//! single task, [`Committer::relay`], which wakes the connections of this commit from within the
-//! runtime.
-//!
-//! The relay also chooses when a commit starts. If each one started as soon as the last has ended,
-//! the clients would form two groups that take turns, and each write would wait for two syncs. So
-//! it first gives the clients of the last commit a moment to send their next writes.
+//! Waking a thread, or a task from outside the runtime, costs a system call. So a single task,
+//! [`Committer::relay`], does both for all connections.
 //!
 //! A failed commit is final. Connections that wait for it get [`OutcomeUnknown`], and there is no
 //! retry.
 
 use std::future::poll_fn;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::{Poll, Waker};
-use std::thread::{self, JoinHandle, Thread};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use parking_lot::Mutex;
 use service::prometheus::Durations;
+use storage::sync_threads::SyncThreads;
 use storage::{Durability, Seq, SyncPolicy};
 use tokio::sync::Notify;
-
-/// Number of waiting requests at which a commit starts at once. Executing that many takes about as
-/// long as a sync, so both should happen at the same time.
-const FULL_GROUP: usize = 128;
-/// Maximum time for which a commit waits for more requests.
-const MAX_COMMIT_DELAY: Duration = Duration::from_millis(1);
-
-/// A connection that waits for a commit.
-struct Waiter {
-    position: Seq,
-    requests: usize,
-    waker: Waker,
-}
 
 /// Error: a commit failed, so its replies must not be sent. After a restart, its changes may or may
 /// not exist.
@@ -49,84 +31,77 @@ pub(crate) struct OutcomeUnknown {
     cause: String,
 }
 
-/// State shared by the connections and the committing thread. Connections request commits and wait
-/// for them.
+/// Connections request commits here, and wait for them.
 pub(crate) struct Committer {
+    shared: Arc<Shared>,
+    /// `None` unless the policy is [`SyncPolicy::Always`].
+    threads: Option<SyncThreads>,
+    /// Notifies [`Committer::relay`] that a connection has begun to wait.
+    wanted: Notify,
+    /// Number of waiting requests of which the threads do not know yet.
+    new_requests: AtomicUsize,
+    /// The waiting connections, each with the position that it needs.
+    waiting: Mutex<Vec<(Seq, Waker)>>,
+}
+
+/// The state that the threads use too.
+struct Shared {
     engine: Arc<dyn Durability>,
     /// Notifies [`Committer::relay`] of the end of a commit.
     committed: Notify,
-    /// Notifies [`Committer::relay`] that a connection has begun to wait.
-    wanted: Notify,
-    waiting: Mutex<Vec<Waiter>>,
     failed: AtomicBool,
-    requested: AtomicBool,
-    stopping: AtomicBool,
-    /// The thread that commits under [`SyncPolicy::Always`]; `None` under the other policies.
-    thread: Option<Thread>,
-    /// Durations of the commits of this thread.
-    pub(crate) sync_durations: Durations,
+    sync_durations: Durations,
 }
 
 impl Committer {
-    /// Creates a committer for `engine`, and starts its thread under [`SyncPolicy::Always`]. The
-    /// caller must pass the returned thread handle to [`Committer::stop`].
+    /// Creates a committer for `engine`, and starts its threads under [`SyncPolicy::Always`].
     ///
     /// # Errors
     /// The operating system can't start a thread.
-    pub(crate) fn start(
-        engine: Arc<dyn Durability>,
-    ) -> std::io::Result<(Arc<Self>, Option<JoinHandle<()>>)> {
-        let mut committer = Self {
-            committed: Notify::new(),
-            wanted: Notify::new(),
-            waiting: Mutex::default(),
-            failed: AtomicBool::new(false),
-            requested: AtomicBool::new(false),
-            stopping: AtomicBool::new(false),
-            thread: None,
-            sync_durations: Durations::default(),
+    pub(crate) fn start(engine: Arc<dyn Durability>) -> std::io::Result<Arc<Self>> {
+        let shared = Arc::new(Shared {
             engine,
-        };
-        if committer.engine.sync_policy() != SyncPolicy::Always {
-            return Ok((Arc::new(committer), None));
-        }
+            committed: Notify::new(),
+            failed: AtomicBool::new(false),
+            sync_durations: Durations::default(),
+        });
+        let threads = (shared.engine.sync_policy() == SyncPolicy::Always).then(|| {
+            let shared = Arc::clone(&shared);
+            SyncThreads::start("committer", move || shared.commit_for_connections())
+        });
 
-        // The thread and the committer need each other, so the thread receives the committer over a
-        // channel.
-        let (sender, receiver) = std::sync::mpsc::channel::<Arc<Self>>();
-        let handle = thread::Builder::new()
-            .name("committer".to_owned())
-            .spawn(move || {
-                if let Ok(committer) = receiver.recv() {
-                    committer.commit_on_request();
-                }
-            })?;
-
-        committer.thread = Some(handle.thread().clone());
-        let committer = Arc::new(committer);
-        // This can't fail, because the thread keeps the receiver until the committer arrives.
-        let _ = sender.send(Arc::clone(&committer));
-        Ok((committer, Some(handle)))
+        Ok(Arc::new(Self {
+            shared,
+            threads: threads.transpose()?,
+            wanted: Notify::new(),
+            new_requests: AtomicUsize::new(0),
+            waiting: Mutex::default(),
+        }))
     }
 
-    /// Stops the thread after its current commit.
-    pub(crate) fn stop(&self, handle: Option<JoinHandle<()>>) {
-        self.stopping.store(true, Ordering::Release);
-        if let Some(handle) = handle {
-            handle.thread().unpark();
-            // Ignore the result: if the thread panicked, this was already reported.
-            let _ = handle.join();
-        }
+    /// Stops the threads after their current commits.
+    pub(crate) fn stop(&self) {
+        self.threads.iter().for_each(SyncThreads::stop);
+    }
+
+    /// Returns true if a commit waits for the disk.
+    pub(crate) fn syncs(&self) -> bool {
+        self.threads.is_some()
+    }
+
+    /// Returns the durations of the threads' commits.
+    pub(crate) fn sync_durations(&self) -> &Durations {
+        &self.shared.sync_durations
     }
 
     /// Returns true after a failed commit. The engine then takes no more writes.
     pub(crate) fn has_failed(&self) -> bool {
-        self.failed.load(Ordering::Acquire)
+        self.shared.failed.load(Ordering::Acquire)
     }
 
     /// Returns true if all changes up to `position` are as durable as the sync policy promises.
     pub(crate) fn has_acknowledged(&self, position: Seq) -> bool {
-        self.engine.acknowledged() >= position
+        self.shared.engine.acknowledged() >= position
     }
 
     /// Waits until all changes up to `position` are as durable as the sync policy promises. Other
@@ -140,19 +115,20 @@ impl Committer {
             return Ok(());
         }
 
-        // Without a committing thread, the first connection that resumes commits for all. Yielding
-        // costs a lone client a second `epoll_wait`, but lets requests that have just arrived join
-        // the commit.
-        if self.thread.is_none() {
+        // Without threads, the first connection that resumes commits for all. Yielding costs a lone
+        // client a second `epoll_wait`, but lets requests that have just arrived join the commit.
+        if !self.syncs() {
             tokio::task::yield_now().await;
             return if self.has_acknowledged(position) {
                 Ok(())
             } else {
-                self.commit()
+                self.shared.commit()
             };
         }
 
+        self.new_requests.fetch_add(requests, Ordering::Relaxed);
         self.wanted.notify_one();
+        let mut is_registered = false;
         poll_fn(|context| {
             // Lock before the checks, so that a commit that ends in between is not missed.
             let mut waiting = self.waiting.lock();
@@ -160,14 +136,13 @@ impl Committer {
                 return Poll::Ready(Ok(()));
             }
             if self.has_failed() {
-                return Poll::Ready(Err(self.unknown()));
+                return Poll::Ready(Err(self.shared.unknown()));
             }
 
-            waiting.push(Waiter {
-                position,
-                requests,
-                waker: context.waker().clone(),
-            });
+            // The same task polls again whenever its client sends more.
+            if !std::mem::replace(&mut is_registered, true) {
+                waiting.push((position, context.waker().clone()));
+            }
             Poll::Pending
         })
         .await
@@ -176,115 +151,73 @@ impl Committer {
     /// Requests the commits that connections wait for, and wakes the connections after each commit.
     /// This task must run until the runtime ends: otherwise connections wait forever.
     pub(crate) async fn relay(self: Arc<Self>) {
-        let mut last_group_size = 0;
-        let mut last_duration = Duration::ZERO;
+        if let Some(threads) = &self.threads {
+            tokio::join!(self.pass_on_requests(threads), self.wake_connections());
+        }
+    }
+
+    async fn pass_on_requests(&self, threads: &SyncThreads) {
         loop {
             self.wanted.notified().await;
-            self.gather(last_group_size, last_duration.min(MAX_COMMIT_DELAY))
-                .await;
+            // Let the requests join that have just arrived.
+            tokio::task::yield_now().await;
+            // One request covers the notifications of these too.
+            std::pin::pin!(self.wanted.notified()).enable();
+            threads.request(self.new_requests.swap(0, Ordering::Relaxed));
+        }
+    }
 
-            let position = self.engine.applied();
-            let began = Instant::now();
-            let needs_commit = || !self.has_acknowledged(position) && !self.has_failed();
-            if needs_commit() {
-                self.request();
-                while needs_commit() {
-                    self.committed.notified().await;
-                }
-                last_group_size = self.waiting.lock().len();
-                last_duration = began.elapsed();
-            }
+    async fn wake_connections(&self) {
+        loop {
+            self.shared.committed.notified().await;
 
             let mut waiting = self.waiting.lock();
-            let acknowledged = self.engine.acknowledged();
+            let acknowledged = self.shared.engine.acknowledged();
             let has_failed = self.has_failed();
-            let ended =
-                waiting.extract_if(.., |waiter| has_failed || waiter.position <= acknowledged);
-            ended.for_each(|waiter| waiter.waker.wake());
+            waiting
+                .extract_if(.., |(position, _)| has_failed || *position <= acknowledged)
+                .for_each(|(_, waker)| waker.wake());
         }
-    }
-
-    /// Lets the connections run until `expected` of them wait. Gives up after `limit`, or when
-    /// none has arrived for an eighth of it. This polls, because timers count whole
-    /// milliseconds.
-    pub(super) async fn gather(&self, expected: usize, limit: Duration) {
-        let began = Instant::now();
-        let mut count = self.waiting_requests();
-        let mut grew_at = began;
-
-        while count < FULL_GROUP {
-            tokio::task::yield_now().await;
-            let new_count = self.waiting_requests();
-            let now = Instant::now();
-            if new_count > count {
-                count = new_count;
-                grew_at = now;
-            }
-            // A waiting connection adds no requests, even if it had more in the last group.
-            let is_complete = self.waiting.lock().len() >= expected;
-            if is_complete || now - began >= limit || now - grew_at >= limit / 8 {
-                break;
-            }
-        }
-    }
-
-    fn waiting_requests(&self) -> usize {
-        let waiting = self.waiting.lock();
-        waiting.iter().map(|waiter| waiter.requests).sum()
     }
 
     /// Starts to make the applied changes durable, without waiting for the result.
     pub(crate) fn request_commit(&self) {
-        if self.engine.acknowledged() >= self.engine.applied() {
+        if self.has_acknowledged(self.shared.engine.applied()) {
             return;
         }
-        if self.thread.is_some() {
+        if self.syncs() {
             self.wanted.notify_one();
         } else {
             // Ignore the result: `commit` logs an error and stores it for the waiting connections.
-            let _ = self.commit();
+            let _ = self.shared.commit();
         }
     }
 
     /// Syncs all applied changes to the disk, under every sync policy.
     pub(crate) fn sync(&self) -> Result<(), OutcomeUnknown> {
-        self.engine
-            .sync()
-            .map(|_| ())
-            .map_err(|error| self.fail(&error))
+        let synced = self.shared.engine.sync();
+        synced.map(drop).map_err(|error| self.shared.fail(&error))
     }
+}
 
-    fn request(&self) {
-        if !self.requested.swap(true, Ordering::AcqRel)
-            && let Some(thread) = &self.thread
-        {
-            thread.unpark();
-        }
-    }
-
-    fn commit_on_request(&self) {
-        loop {
-            while !self.requested.swap(false, Ordering::AcqRel) {
-                if self.stopping.load(Ordering::Acquire) {
-                    return;
-                }
-                thread::park();
-            }
-
+impl Shared {
+    /// Commits on one of the threads. Returns false if there was nothing to commit.
+    fn commit_for_connections(&self) -> bool {
+        let is_needed = self.engine.acknowledged() < self.engine.applied();
+        if is_needed {
             let began = Instant::now();
             // Ignore the result: after an error, the engine refuses all further commits at once.
             let _ = self.commit();
             self.sync_durations.observe(began.elapsed());
         }
+        // The engine also commits by itself, for example for a backup.
+        self.committed.notify_one();
+        is_needed
     }
 
     fn commit(&self) -> Result<(), OutcomeUnknown> {
         let committed = self.engine.commit();
-        let result = committed.map(drop).map_err(|error| self.fail(&error));
-        if self.thread.is_some() {
-            self.committed.notify_one();
-        }
-        result
+        committed.map(drop).map_err(|error| self.fail(&error))
     }
 
     fn fail(&self, error: &storage::Error) -> OutcomeUnknown {

@@ -26,6 +26,9 @@ pub(super) struct State {
     pending: RefCell<PendingChanges>,
     /// True if expiry or eviction has failed, and has removed no key since.
     has_warned: bool,
+    /// The position before the last jump of the clock. In earlier data, expired keys may exist
+    /// again.
+    clock_jump: Seq,
 }
 
 impl State {
@@ -36,7 +39,17 @@ impl State {
             effects: Effects::default(),
             pending: RefCell::default(),
             has_warned: false,
+            clock_jump: 0,
         }
+    }
+
+    /// Returns a snapshot of the acknowledged data, if that is valid and saves a wait for the disk.
+    pub(super) fn acknowledged(&self, store: &Store) -> Option<Box<dyn Reader + Send + Sync>> {
+        let (engine, committer) = (&store.host.engine, &store.host.committer);
+        let acknowledged = engine.acknowledged();
+        let is_useful = committer.syncs() && acknowledged < engine.applied();
+        (is_useful && acknowledged >= self.clock_jump && !committer.has_failed())
+            .then(|| engine.acknowledged_snapshot())?
     }
 }
 
@@ -55,6 +68,10 @@ pub(super) enum RetryReason {
     Time,
     /// It only reads, and exceeds a [short budget](Budget::shortened).
     LongRead,
+    /// It has met an expired key in the acknowledged data.
+    Expiry,
+    /// Its reply must wait until the clients use less memory.
+    Memory,
 }
 
 /// The store while its lock is held. The requests of one such *turn* all see the same time.
@@ -68,6 +85,10 @@ pub(super) struct LockedStore<'a> {
     /// True after a failed commit. Writes are then refused, and reads must not return changes that
     /// were never acknowledged.
     has_failed: bool,
+    /// See [`LockedStore::ignore_pending_writes`].
+    acknowledged: Option<Box<dyn Reader + Send + Sync>>,
+    /// True if only [small replies](Budget::SMALL_REPLY_BYTES) are allowed.
+    is_paused: bool,
     pub(super) read_bytes: usize,
 }
 
@@ -86,6 +107,8 @@ impl<'a> LockedStore<'a> {
             budget,
             now: store.host.clock.now(),
             has_failed: store.host.committer.has_failed(),
+            acknowledged: None,
+            is_paused: false,
             read_bytes: 0,
         }
     }
@@ -95,6 +118,31 @@ impl<'a> LockedStore<'a> {
         Self {
             shortens_scripts: false,
             ..Self::new(store)
+        }
+    }
+
+    /// Lets this turn read the acknowledged data if all its `requests` can, so that their replies
+    /// need not wait.
+    #[inline]
+    pub(super) fn ignore_pending_writes(&mut self, requests: &[Request]) {
+        if requests[0].is_read_only() {
+            let can_ignore = |_: &_| requests.iter().all(Request::can_ignore_pending_writes);
+            self.acknowledged = self.state.acknowledged(self.store).filter(can_ignore);
+        }
+    }
+
+    /// Makes requests with more than a small reply wait.
+    pub(super) fn pause(&mut self) {
+        self.is_paused = true;
+        self.budget.reply_bytes = self.budget.reply_bytes.min(Budget::SMALL_REPLY_BYTES);
+    }
+
+    /// Announces the keys of the next `requests` to the engine.
+    #[inline]
+    pub(super) fn prefetch(&self, requests: &[Request]) {
+        match &self.acknowledged {
+            Some(data) => Request::prefetch(requests, &**data),
+            None => Request::prefetch(requests, self.store.host.engine.latest()),
         }
     }
 
@@ -118,9 +166,14 @@ impl<'a> LockedStore<'a> {
         }
 
         // Expire and evict first, so that the request finds free memory.
-        self.remove_due_keys();
+        if self.acknowledged.is_none() {
+            self.remove_due_keys();
+        }
 
         match self.run(request, reads) {
+            Ok(_) if self.acknowledged.is_some() && self.state.effects.expired_from_ms > 0 => {
+                return Some(RetryReason::Expiry);
+            }
             Ok(reply) => {
                 let state = &mut *self.state;
                 let pending = state.pending.get_mut();
@@ -130,6 +183,7 @@ impl<'a> LockedStore<'a> {
             Err(error) if matches!(reads, Reads::CachedOnly) && needs_disk(&error) => {
                 return Some(RetryReason::Disk);
             }
+            Err(Error::OverBudget(_)) if self.is_paused => return Some(RetryReason::Memory),
             Err(error) if error.exceeds_budget() && self.can_use_snapshot(request) => {
                 return Some(RetryReason::LongRead);
             }
@@ -165,7 +219,11 @@ impl<'a> LockedStore<'a> {
         let messages = self.state.pending.get_mut().finish(engine, replies);
         let position = if self.has_failed { 0 } else { engine.applied() };
         self.store.outbox.add(position, messages);
-        position
+        if self.acknowledged.is_some() {
+            0
+        } else {
+            position
+        }
     }
 
     /// Removes some expired keys, and updates the clock. Returns whether there may be more expired
@@ -179,7 +237,9 @@ impl<'a> LockedStore<'a> {
         if !has_more {
             // The last write may have left an idle cache too far above its limit to restart.
             self.remove_due_keys();
-            self.state.time.follow_wall_clock();
+            if self.state.time.follow_wall_clock() {
+                self.state.clock_jump = self.store.host.engine.applied();
+            }
         }
         self.state.time.save();
         self.finish(&mut []);
@@ -248,7 +308,11 @@ impl<'a> LockedStore<'a> {
 
         let engine = &*self.store.host.engine;
         let latest = PendingReader { engine, pending };
-        let exact: &dyn Reader = if self.has_failed { engine } else { &latest };
+        let exact: &dyn Reader = match &self.acknowledged {
+            Some(data) => &**data,
+            None if self.has_failed => engine,
+            None => &latest,
+        };
         let tolerant = DamagedAsEmpty(exact);
         let reader = tolerant.for_request(request);
         effects.clear();

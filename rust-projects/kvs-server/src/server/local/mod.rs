@@ -4,6 +4,8 @@
 //! to the engine (`pending`). It waits for the disk only after it has released the lock:
 //!
 //! - Replies wait until the `committer` has made all changes durable that they may depend on.
+//! - Most reads use the acknowledged data instead, and wait for nothing. No client has seen a later
+//!   write, so this is linearizable.
 //! - A read that needs the disk discards its request. Another thread loads the data into the
 //!   caches, and the request is executed again.
 //!
@@ -26,7 +28,6 @@ mod snapshot_reads;
 mod tests;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::thread::JoinHandle;
 use std::time::Duration;
 
 use commands::eviction::Policy;
@@ -74,7 +75,6 @@ pub(super) struct Store {
     pool: ReaderPool,
     running_scripts: RunningScripts,
     outbox: Outbox,
-    committing: parking_lot::Mutex<Option<JoinHandle<()>>>,
     /// Held for as long as the engine is open.
     _engine_memory: Option<Reservation>,
 }
@@ -118,7 +118,7 @@ impl Data for Store {
             self.lock_state().time.save();
         }
 
-        self.host.committer.stop(self.committing.lock().take());
+        self.host.committer.stop();
         let synced = self.host.committer.sync();
         synced.map_err(|unknown| ServerError::NotSynced(unknown.to_string()))
     }
@@ -163,8 +163,7 @@ impl Store {
         let running_scripts = RunningScripts::default();
         let executor = Executor::new(Arc::clone(&local), 0, executor::coarse_time)
             .listed_in(running_scripts.clone());
-        let (committer, thread) =
-            Committer::start(Arc::clone(&engine)).map_err(ServerError::Start)?;
+        let committer = Committer::start(Arc::clone(&engine)).map_err(ServerError::Start)?;
 
         let store = Self {
             budget: budget(config, engine.limits()),
@@ -192,7 +191,6 @@ impl Store {
             state: Mutex::new(State::new(executor, time)),
             running_scripts,
             outbox: Outbox::default(),
-            committing: parking_lot::Mutex::new(thread),
             _engine_memory: opened.memory,
         };
         store.local.set_host(&store.host);

@@ -1,9 +1,8 @@
 //! Long reads, which run in parallel on snapshots instead of under the lock.
 //!
 //! A read takes its snapshot and its time under the lock, and this moment is its linearization
-//! point. The snapshot must include the writes that are not durable yet: they may have extended a
-//! TTL, and they have already invalidated the caches of clients. So the reply waits for their
-//! commit, as that of any other read does.
+//! point. Like a short read, it uses the acknowledged data if it can. Otherwise the snapshot
+//! includes the writes that are not durable yet, and the reply waits for their commit.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -49,48 +48,68 @@ pub(super) struct FinishedRead {
 /// The state of the store between two turns.
 struct Snapshot {
     data: Box<dyn Reader + Send + Sync>,
-    position: Seq,
+    /// `None` for the acknowledged data.
+    position: Option<Seq>,
     now: StoreTime,
 }
 
 impl Store {
     /// Executes a read-only `request` on another thread. Returns `None` if no snapshot is
-    /// available, so that the request needs a turn.
+    /// available, so that the request needs a turn. `may_ignore_pending` is false if the client has
+    /// uncommitted writes.
     pub(super) async fn read_snapshot(
         self: &Arc<Self>,
-        request: Request,
-        client: Arc<Client>,
+        request: &Request,
+        client: &Arc<Client>,
+        may_ignore_pending: bool,
     ) -> Option<FinishedRead> {
-        let threads = Arc::clone(&self.pool.threads);
-        let permit = threads.acquire_owned().await.ok()?;
-        client.wait_for_memory().await;
-        let snapshot = self.snapshot().await?;
+        let mut ignores_pending = may_ignore_pending && request.can_ignore_pending_writes();
+        loop {
+            let threads = Arc::clone(&self.pool.threads);
+            let permit = threads.acquire_owned().await.ok()?;
+            client.wait_for_memory().await;
+            let snapshot = self.snapshot(ignores_pending).await?;
 
-        // The thread owns the permit, because it continues if the connection is closed.
-        let store = Arc::clone(self);
-        let reading = tokio::task::spawn_blocking(move || {
-            let finished = store.execute_on(&snapshot, &request, &client);
-            drop(permit);
-            finished
-        });
-        Some(reading.await.expect("a request does not panic"))
+            // The thread owns the permit, because it continues if the connection is closed.
+            let (store, request, client) = (Arc::clone(self), request.clone(), Arc::clone(client));
+            let reading = tokio::task::spawn_blocking(move || {
+                let finished = store.execute_on(&snapshot, &request, &client);
+                drop(permit);
+                finished
+            });
+            match reading.await.expect("a request does not panic") {
+                None => ignores_pending = false,
+                finished => return finished,
+            }
+        }
     }
 
-    async fn snapshot(&self) -> Option<Snapshot> {
+    async fn snapshot(&self, ignores_pending: bool) -> Option<Snapshot> {
         let _gate_guard = self.gate.read().await;
-        let _state = self.lock_state();
+        let state = self.lock_state();
         if self.host.committer.has_failed() {
             return None;
         }
 
+        let engine = &self.host.engine;
+        let (data, position) = match ignores_pending.then(|| state.acknowledged(self)).flatten() {
+            Some(data) => (data, None),
+            None => (engine.latest_snapshot()?, Some(engine.applied())),
+        };
         Some(Snapshot {
-            data: self.host.engine.latest_snapshot()?,
-            position: self.host.engine.applied(),
+            data,
+            position,
             now: self.host.clock.now(),
         })
     }
 
-    fn execute_on(&self, snapshot: &Snapshot, request: &Request, client: &Client) -> FinishedRead {
+    /// Returns `None` if the request has met an expired key in the acknowledged data.
+    fn execute_on(
+        &self,
+        snapshot: &Snapshot,
+        request: &Request,
+        client: &Client,
+    ) -> Option<FinishedRead> {
         let tolerant = DamagedAsEmpty(&*snapshot.data);
         let view = View::new(tolerant.for_request(request), snapshot.now, &self.local);
         let readers = &self.pool.readers;
@@ -99,18 +118,21 @@ impl Store {
         let began = coarse_time();
         let result = readers.execute_long(request, &view, &self.current_budget(), &mut effects);
         let duration = coarse_time() - began;
+        if snapshot.position.is_none() && effects.expired_from_ms > 0 {
+            return None;
+        }
 
         let reply = result.unwrap_or_else(|error| error.to_reply());
         let reply_bytes = reply.memory_bytes();
         client.count_replies(reply_bytes);
 
-        FinishedRead {
+        Some(FinishedRead {
             reply,
             follow_up: FollowUp::of(request, &effects),
-            position: snapshot.position,
+            position: snapshot.position.unwrap_or(0),
             duration,
             was_long: reply_bytes.max(effects.read_bytes) > Budget::SHORT_BYTES
                 || duration > Budget::SHORT_TIME,
-        }
+        })
     }
 }

@@ -11,6 +11,7 @@ use clap::Parser;
 use resp::{Client, Reply};
 use storage::file::fault::{Fault, FaultFs, Operation};
 use storage::kvs::{LogEngine, Options};
+use storage::sync_threads::MAX_SYNCS;
 use storage::{Durability, MemoryEngine, SyncPolicy, WriteStall};
 use test_support::DEADLINE;
 use tokio::sync::{mpsc, oneshot};
@@ -20,6 +21,7 @@ use crate::server::{Args, runtime};
 
 mod damage;
 mod full_disk;
+mod pending_writes;
 mod pipelines;
 mod power_cuts;
 mod snapshot_reads;
@@ -149,10 +151,7 @@ impl Drop for TestServer {
         self.disk.hold_reads(false);
         drop(self.stop.take());
         let ended = self.thread.take().map(JoinHandle::join);
-        self.store
-            .host
-            .committer
-            .stop(self.store.committing.lock().take());
+        self.store.host.committer.stop();
         assert!(thread::panicking() || matches!(ended, Some(Ok(()))));
     }
 }
@@ -191,20 +190,6 @@ fn is_sync(operation: &Operation) -> bool {
 
 fn is_write(operation: &Operation) -> bool {
     matches!(operation, Operation::Write { .. })
-}
-
-#[test]
-fn replies_wait_until_the_written_value_is_synced() {
-    let server = TestServer::start(SyncPolicy::Always);
-    server.disk.hold_syncs();
-    let mut writer = server.send("SET key value\r\n");
-    server.wait_until_applied(1);
-    let mut reader = server.send("GET key\r\n");
-    assert_silent(&mut writer);
-    assert_silent(&mut reader);
-    server.disk.release_syncs();
-    assert_receives(&mut writer, "+OK\r\n");
-    assert_receives(&mut reader, "$5\r\nvalue\r\n");
 }
 
 #[test]
@@ -277,10 +262,9 @@ fn commands_executed_during_a_sync_share_the_next_sync() {
         assert_receives(stream, &format!(":{n}\r\n"));
     }
 
-    // The first write has its own sync. The other writes were executed during that sync and share
-    // the next one.
+    // Only the first writes have their own syncs. The others share the next one.
     let syncs = server.engine.stats().syncs - before;
-    assert!((1..=2).contains(&syncs), "{syncs} syncs");
+    assert!(syncs <= MAX_SYNCS as u64 + 1, "{syncs} syncs");
 }
 
 #[test]

@@ -2,7 +2,8 @@
 //!
 //! Pipelined requests are submitted in groups: consecutive writes become one entry of the log, and
 //! consecutive reads need one confirmation of the leader. A group waits for the one before it, so a
-//! client sees its own writes, in order.
+//! client sees its own writes, in order. Only on the leader can writes follow earlier ones that are
+//! not committed yet, because no other node knows their order in the log.
 
 use std::sync::Arc;
 
@@ -12,7 +13,7 @@ use raft::Refused;
 use redis_replica::Answer;
 use resp::Reply;
 use resp_server::{
-    Backend, Client, Clients, Executed, ServerInfo, Session, Topology, size_parameters,
+    Backend, Client, Clients, Commit, Executed, ServerInfo, Session, Topology, size_parameters,
 };
 
 use super::attest::Attester;
@@ -41,6 +42,8 @@ pub(super) struct NodeBackend {
     failover: Failover,
     /// Status of the node at the client's last INFO command.
     status: Option<Box<(Status, DataStatus)>>,
+    /// The id of the connection's last group of writes.
+    last_write: replica::Client,
 }
 
 impl NodeBackend {
@@ -61,6 +64,7 @@ impl NodeBackend {
                 storage::Limits::default(),
             )),
             status: None,
+            last_write: 0,
         }
     }
 
@@ -70,14 +74,40 @@ impl NodeBackend {
         self
     }
 
-    async fn ask(&self, kind: Consistency, group: &[Request]) -> Answer {
-        let client = || self.client.clone();
-        if kind == Consistency::Write {
-            return self
-                .inbox
-                .write(redis_replica::encode(group), client())
-                .await;
+    /// Begins a `group` of writes, which may follow the uncommitted group `after`.
+    fn write(&mut self, group: &[Request], after: Option<replica::Client>) -> Commit {
+        let id = self.inbox.new_id();
+        self.last_write = id;
+        let request = redis_replica::encode(group);
+        let count = group.len();
+        let publishers = group.iter().enumerate().filter(|(_, it)| it.publishes());
+        let publishers = Vec::from_iter(publishers.map(|(index, it)| (index, it.clone())));
+
+        let (inbox, shared) = (self.inbox.clone(), self.shared.clone());
+        let (clients, client) = (Arc::clone(&self.clients), self.client.clone());
+        let replies = async move {
+            let answer = inbox.write_after(id, after, request, client.clone()).await;
+            if after.is_some() && matches!(answer, Answer::Refused(_) | Answer::NoLeader) {
+                return Vec::new();
+            }
+
+            let mut replies = to_replies(answer, count, &shared, client.as_deref());
+            for (index, request) in publishers {
+                if let Some(reply) = replies.get_mut(index) {
+                    request.count_receivers(reply, |message| clients.receivers(message));
+                }
+            }
+            replies
+        };
+        Commit {
+            requests: count,
+            reply_bytes: 0,
+            replies: Box::pin(replies),
         }
+    }
+
+    async fn read(&self, kind: Consistency, group: &[Request]) -> Answer {
+        let client = || self.client.clone();
         match self.inbox.read(kind, group, client()).await {
             // A repair of the state has interrupted the reads. It is safe to repeat them.
             Answer::Unknown => match self.inbox.read(kind, group, client()).await {
@@ -87,6 +117,43 @@ impl NodeBackend {
             },
             answer => answer,
         }
+    }
+}
+
+/// Returns the first `requests` that can be submitted together, and their kind.
+fn first_group(requests: &[Request]) -> (&[Request], Consistency) {
+    let kind = consistency(&requests[0]);
+    let mut bytes = 0;
+    let belongs = |request: &&Request| {
+        let has_room = bytes < GROUP_BYTES;
+        bytes += request.memory_bytes();
+        has_room && consistency(request) == kind
+    };
+    let group = requests.iter().take(GROUP_REQUESTS).take_while(belongs);
+    (&requests[..group.count()], kind)
+}
+
+/// Returns the replies to a group of `count` requests. A node that is cut off also sends the
+/// `client` away.
+fn to_replies(
+    answer: Answer,
+    count: usize,
+    shared: &Shared,
+    client: Option<&Client>,
+) -> Vec<Reply> {
+    if matches!(answer, Answer::NoLeader | Answer::Unknown)
+        && shared.read().is_cut_off
+        && let Some(client) = client
+        && client.needs_leader()
+    {
+        client.close_after_reply();
+    }
+
+    match answer {
+        Answer::Replies(replies) => replies,
+        // The next request may be a deletion.
+        full @ Answer::Refused(Refused::DiskFull) => vec![refusal(&full)],
+        other => vec![refusal(&other); count],
     }
 }
 
@@ -114,39 +181,23 @@ impl Backend for NodeBackend {
     }
 
     async fn submit(&mut self, requests: &[Request], executed: &mut Executed) {
-        let replies = &mut executed.replies;
-        let kind = consistency(&requests[0]);
-        let mut bytes = 0;
-        let belongs = |request: &&Request| {
-            let has_room = bytes < GROUP_BYTES;
-            bytes += request.memory_bytes();
-            has_room && consistency(request) == kind
-        };
-        let count = requests
-            .iter()
-            .take(GROUP_REQUESTS)
-            .take_while(belongs)
-            .count();
-
-        let answer = self.ask(kind, &requests[..count]).await;
-        if matches!(answer, Answer::NoLeader | Answer::Unknown)
-            && self.shared.read().is_cut_off
-            && let Some(client) = &self.client
-            && client.needs_leader()
-        {
-            client.close_after_reply();
-        }
-
-        match answer {
-            Answer::Replies(results) => *replies = results,
-            // The next request may be a deletion.
-            full @ Answer::Refused(Refused::DiskFull) => replies.push(refusal(&full)),
-            other => replies.resize(count, refusal(&other)),
-        }
-        if kind == Consistency::Write {
-            for (request, reply) in requests.iter().zip(replies) {
-                request.count_receivers(reply, |message| self.clients.receivers(message));
+        match first_group(requests) {
+            (group, Consistency::Write) => executed.commit = Some(self.write(group, None)),
+            (group, kind) => {
+                let answer = self.read(kind, group).await;
+                let client = self.client.as_deref();
+                executed.replies = to_replies(answer, group.len(), &self.shared, client);
             }
+        }
+    }
+
+    fn submit_next(&mut self, requests: &[Request], executed: &mut Executed) {
+        let state = self.shared.read();
+        let leads = state.leadership.leader == Some(state.identity.node);
+        drop(state);
+
+        if leads && let (group, Consistency::Write) = first_group(requests) {
+            executed.commit = Some(self.write(group, Some(self.last_write)));
         }
     }
 

@@ -57,7 +57,7 @@ mod state;
 
 pub use error::{Error, Result};
 pub use kept::EntryReader;
-pub use log::{RaftLog, Stats};
+pub use log::{PendingSync, RaftLog, Stats};
 pub use options::Options;
 pub use record::FORMAT;
 pub use recovered::{Base, CutTail, Damage, Recovered};

@@ -6,7 +6,9 @@ use std::sync::Arc;
 
 use raft::{Configuration, LogId, Write};
 use storage::file::{DirLock, FileSystem};
-use storage::log::{FRAME_LEN, FrameHead, HEADER_LEN, finish_frame, fit_segment_bytes};
+use storage::log::{
+    FRAME_LEN, FrameHead, HEADER_LEN, ONLY_ZEROS, Syncs, finish_frame, fit_segment_bytes,
+};
 use storage::{Identity, Owner};
 
 use crate::kept::Kept;
@@ -47,6 +49,25 @@ pub struct RaftLog {
     buffer: Vec<u8>,
     /// The lock of the log's directory, held while the log is open.
     _lock: Box<dyn DirLock>,
+}
+
+/// A sync of the batches that a log had at some moment. Several can run at a time.
+#[derive(Debug)]
+pub struct PendingSync {
+    syncs: Arc<Syncs>,
+    end: u64,
+}
+
+impl PendingSync {
+    /// Makes the batches durable. Returns false if another sync has done that.
+    ///
+    /// # Errors
+    /// [`Error::Poisoned`]. All later syncs of the log fail too.
+    pub fn run(self) -> Result<bool> {
+        self.syncs.sync(self.end).map_err(|error| Error::Poisoned {
+            cause: error.to_string(),
+        })
+    }
 }
 
 /// The current size of a log.
@@ -98,7 +119,7 @@ impl RaftLog {
             hard_state: replay.state.hard_state,
             base: replay.state.base.clone(),
             entries: replay.entries.into_values().collect(),
-            tail: opened.tail,
+            tail: opened.tail.filter(|tail| tail.what != ONLY_ZEROS),
             damage: replay.damage,
         };
         let mut log = Self {
@@ -177,12 +198,18 @@ impl RaftLog {
     /// [`Error::Poisoned`], after which the content of the disk is unknown.
     pub fn sync(&mut self) -> Result<u64> {
         self.check_poison()?;
-        if self.active.is_dirty() {
-            let synced = self.active.sync();
-            self.or_poison(synced)?;
-        }
+        let synced = self.active.sync();
+        self.or_poison(synced)?;
         self.durable = self.seq;
         Ok(self.durable)
+    }
+
+    /// Returns the work of [`RaftLog::sync`] for another thread. The log can be written meanwhile.
+    pub fn pending_sync(&self) -> PendingSync {
+        PendingSync {
+            syncs: Arc::clone(&self.active.syncs),
+            end: self.active.position,
+        }
     }
 
     /// Returns the number of the last batch appended.
@@ -190,7 +217,7 @@ impl RaftLog {
         self.seq
     }
 
-    /// Returns the number of the last batch that is known to be durable.
+    /// Returns the number of the last batch that [`RaftLog::sync`] has made durable.
     pub fn durable(&self) -> u64 {
         self.durable
     }
@@ -267,13 +294,15 @@ impl RaftLog {
             });
         }
 
-        let room_for = if changes.iter().any(adds_entries) {
+        // On a full disk, entries must leave room for votes and purges.
+        let entries = changes.iter().map(count_entries).sum();
+        let room_for = if entries > 0 {
             RoomFor::Entries
         } else {
             RoomFor::Metadata
         };
         self.make_room(len, room_for)?;
-        self.write_frame(BATCH, self.seq + 1, frame)?;
+        self.write_frame(BATCH, self.seq + 1, frame, entries)?;
         self.seq += 1;
 
         for change in changes {
@@ -291,19 +320,20 @@ impl RaftLog {
     }
 
     fn write_state(&mut self) -> Result<()> {
-        self.write_frame(STATE, self.seq, encode(&self.state, Vec::new()))
+        self.write_frame(STATE, self.seq, encode(&self.state, Vec::new()), 0)
     }
 
-    /// Completes the header of `frame`, and appends the frame to the active segment.
-    fn write_frame(&mut self, kind: u8, seq: u64, frame: Vec<u8>) -> Result<()> {
+    /// Completes the header of a `frame` with this number of `entries`, and appends it to the
+    /// active segment.
+    fn write_frame(&mut self, kind: u8, seq: u64, frame: Vec<u8>, entries: usize) -> Result<()> {
         let head = FrameHead {
             kind,
             count: 1,
             seq,
-            durable: self.active.durable,
+            durable: self.active.syncs.durable(),
         };
         let frame = finish_frame(frame, head, self.active.header.salt, self.active.position);
-        let written = self.active.append(&frame);
+        let written = self.active.append(&frame, entries, &self.directory);
 
         if frame.capacity() <= MAX_REUSED_BYTES {
             self.buffer = frame;
@@ -414,8 +444,9 @@ fn change(write: &Write) -> Change<'_> {
     }
 }
 
-/// Returns true if the change adds entries to the log. On a full disk such changes must leave room
-/// for votes and purges.
-fn adds_entries(change: &Change<'_>) -> bool {
-    matches!(change, Change::Write { entries, .. } if !entries.is_empty())
+fn count_entries(change: &Change<'_>) -> usize {
+    match change {
+        Change::Write { entries, .. } => entries.len(),
+        Change::Purge(_) => 0,
+    }
 }

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use storage::file::{File, FileSystem};
 use storage::log::{
-    self, FRAME_LEN, HEADER_LEN, Piece, Pieces, SegmentHeader, segment_id, segment_path,
+    self, FRAME_LEN, HEADER_LEN, Piece, Pieces, SegmentHeader, Syncs, Zeros, segment_id,
+    segment_path,
 };
 
 use crate::record::{Content, LAYOUT, SEGMENT, decode};
@@ -122,8 +123,9 @@ pub(crate) struct Segment {
     file: Arc<dyn File>,
     /// Offset of the next frame.
     pub(crate) position: u64,
-    /// Offset up to which everything is durable.
-    pub(crate) durable: u64,
+    pub(crate) syncs: Arc<Syncs>,
+    /// `None` before this log's first write to the segment.
+    zeros: Option<Zeros>,
     /// Bytes reserved on the disk.
     capacity: u64,
     /// True if the last frame is a durable footer.
@@ -140,9 +142,10 @@ impl Segment {
     ) -> Self {
         Self {
             header,
+            syncs: Arc::new(Syncs::new(Arc::clone(&file), position)),
+            zeros: None,
             file,
             position,
-            durable: position,
             capacity,
             sealed: false,
         }
@@ -166,10 +169,6 @@ impl Segment {
             id: self.id(),
             len: self.position,
         }
-    }
-
-    pub(crate) fn is_dirty(&self) -> bool {
-        self.durable < self.position
     }
 
     /// Returns whether a frame of `len` bytes fits, with a footer after it.
@@ -207,17 +206,27 @@ impl Segment {
         self.reserve(self.position + FRAME_LEN as u64)
     }
 
-    pub(crate) fn append(&mut self, frame: &[u8]) -> storage::Result<()> {
+    /// Appends a frame with this number of `entries`.
+    pub(crate) fn append(
+        &mut self,
+        frame: &[u8],
+        entries: usize,
+        directory: &Directory,
+    ) -> storage::Result<()> {
+        let zeros = self.zeros.get_or_insert_with(|| {
+            let path = directory.segment_path(self.header.id);
+            self.syncs.allow_overlap(&*directory.files, &path);
+            Zeros::default()
+        });
+
         self.sealed = false;
         self.file.write_all_at(frame, self.position)?;
         self.position += frame.len() as u64;
-        Ok(())
+        zeros.refill(&*self.file, entries, self.position, self.capacity)
     }
 
-    pub(crate) fn sync(&mut self) -> storage::Result<()> {
-        self.file.sync_data()?;
-        self.durable = self.position;
-        Ok(())
+    pub(crate) fn sync(&self) -> storage::Result<()> {
+        self.syncs.sync(self.position).map(drop)
     }
 
     /// Ends the segment with a durable footer.
@@ -229,7 +238,12 @@ impl Segment {
         // The footer states that everything before it is durable, so sync that first.
         self.sync()?;
         let footer = log::footer(self.header.salt, self.position, seq);
-        self.append(&footer)?;
+        let end = self.position + footer.len() as u64;
+        if let Some(zeros) = &mut self.zeros {
+            zeros.cut(&*self.file, end)?;
+        }
+        self.file.write_all_at(&footer, self.position)?;
+        self.position = end;
         self.sync()?;
         self.sealed = true;
         Ok(())

@@ -86,7 +86,10 @@ impl Read {
             replies.push(reply);
 
             follow_up = FollowUp::of(request, &effects);
-            if follow_up.is_some() || reply_bytes + effects.read_bytes >= SHORT_BYTES {
+            if follow_up.is_some()
+                || reply_bytes + effects.read_bytes >= SHORT_BYTES
+                || reply_bytes >= budget.reply_bytes
+            {
                 break;
             }
         }

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use commands::{Host, LocalState};
-use executor::{Budget, DataSettings, Executor, FollowUp, Readers, Request, RunningScripts, View};
+use executor::{
+    Budget, DataSettings, Executor, FollowUp, MAX_WAIT, Readers, Request, RunningScripts, View,
+};
 use raft::{Refused, Time};
 use replica::{
     Actions, Client, Event, Job, JobResult, Now, PeerMessage, Replica, StateMachineError,
@@ -81,6 +83,8 @@ pub struct RedisReplica {
     replica: Replica,
     settings: DataSettings,
     pauses_long_reads: bool,
+    /// The earliest time at which a waiting read is refused. A pause does not count as waiting.
+    first_refusal: Time,
     budget: Budget,
     running_scripts: RunningScripts,
     readers: Arc<Readers>,
@@ -144,6 +148,7 @@ impl RedisReplica {
             readers: Arc::new(Readers::new(read_threads, &running_scripts)),
             running_scripts,
             pauses_long_reads: false,
+            first_refusal: Time::ZERO,
             budget,
             executor: None,
             epoch: 0,
@@ -174,8 +179,8 @@ impl RedisReplica {
         self.settings = settings;
     }
 
-    /// While `is_paused` is true, no long read begins, for example because earlier replies fill the
-    /// memory.
+    /// While `is_paused` is true, only reads with [small replies](Budget::SMALL_REPLY_BYTES) are
+    /// executed, for example because earlier replies fill the memory.
     pub fn pause_long_reads(&mut self, is_paused: bool) {
         self.pauses_long_reads = is_paused;
     }
@@ -302,8 +307,13 @@ impl RedisReplica {
     /// As [`Self::step`].
     pub fn take_work(&mut self) -> Result<Vec<Work>> {
         self.round_bytes = 0;
+        if self.pauses_long_reads {
+            self.first_refusal = self.now + MAX_WAIT;
+        }
         for queue in [&mut self.batched_reads, &mut self.long_reads] {
-            while let Some(read) = queue.pop_overdue(self.now) {
+            while self.now >= self.first_refusal
+                && let Some(read) = queue.pop_overdue(self.now)
+            {
                 self.answers
                     .push((read.client, Answer::Refused(Refused::Busy)));
             }
@@ -428,7 +438,10 @@ impl RedisReplica {
             return Ok(());
         }
 
-        let budget = self.read_budget();
+        let mut budget = self.read_budget();
+        if self.pauses_long_reads {
+            budget.reply_bytes = budget.reply_bytes.min(Budget::SMALL_REPLY_BYTES);
+        }
         let outcome = read.run(
             self.view(),
             &self.readers,

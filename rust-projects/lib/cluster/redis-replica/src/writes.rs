@@ -152,6 +152,8 @@ impl Writer {
             result => result.or_else(error_reply)?,
         };
 
+        transaction.needed_ms = transaction.needed_ms.max(executed.expired_from_ms);
+
         let max_bytes = budget.limits.batch_bytes.max(MIN_ENTRY_LIMIT_BYTES);
         let mut effects = Effects {
             batch: executed.batch,
@@ -253,6 +255,7 @@ impl Application for Writer {
                 }
                 Ok(()) => has_replies = true,
             }
+            transaction.is_complete = rest.is_empty();
             if rest.is_empty() || self.should_yield() {
                 return Ok(());
             }

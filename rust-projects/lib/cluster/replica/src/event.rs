@@ -46,6 +46,10 @@ pub enum Event {
     /// Write requests of clients. The answers are in [`Actions::answers`] of this step or a later
     /// one.
     Write(Vec<(Client, Request)>),
+    /// Write requests that must each follow an earlier one, which may have no answer yet. This
+    /// server executes them only as the leader, and only if it has put the whole earlier
+    /// request into its log. Otherwise, or if that entry is lost, the answer is a refusal.
+    WriteAfter(Vec<Successor>),
     /// Clients that want a linearizable read. The answer is [`Answer::Readable`] once this server
     /// has applied everything that was committed before.
     Read(Vec<Client>),
@@ -103,6 +107,17 @@ pub enum Event {
     Stop,
     /// Another member reports that this server was removed from the cluster.
     Removed,
+}
+
+/// A request of [`Event::WriteAfter`].
+#[derive(Debug)]
+pub struct Successor {
+    /// Id of the request, for the answer.
+    pub client: Client,
+    /// The request.
+    pub request: Request,
+    /// Id of the request that it must follow.
+    pub after: Client,
 }
 
 /// The answer to a client's request.

@@ -73,12 +73,13 @@ mod state;
 
 pub use event::{
     Actions, AdminCommand, Answer, Changes, Client, ConfirmedLeader, Event, Now, Space, Stop,
+    Successor,
 };
 pub use execution::job::{Application, Failure, Job, JobResult, Transaction};
 pub use format::attest::{ATTESTATION_IS_OFF, AttestRequest, Attestation, MAX_ATTESTED_BYTES};
 pub use format::codec::{FORMAT, MESSAGE_FORMAT, Malformed};
 pub use format::member::Member;
-pub use format::record::{Effects, origin_of};
+pub use format::record::{Effects, changes_of, origin_of};
 pub use format::region::Epoch;
 pub use format::request::{MAX_BOOT, Request, RequestId};
 pub use format::stream::{CHUNK_BYTES, Encoder, SnapshotCheck, StreamError};

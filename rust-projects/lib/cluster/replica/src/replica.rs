@@ -9,7 +9,7 @@ use raft::{
 };
 use storage::clock::{SteadyClock, StoreTime};
 
-use crate::event::{Actions, Answer, Event, Now, Stop};
+use crate::event::{Actions, Answer, Event, Now, Stop, Successor};
 use crate::execution::job::{Job, Task};
 use crate::execution::pending::replay;
 use crate::format::record::{Body, Record};
@@ -216,11 +216,23 @@ impl Replica {
                 let clients = requests.into_iter().map(|(client, _)| client);
                 server.actions.answers.extend(clients.map(turn_away));
             }
+            Event::WriteAfter(successors) if is_stopping => {
+                let clients = successors.into_iter().map(|it| it.client);
+                server.actions.answers.extend(clients.map(turn_away));
+            }
             Event::Read(clients) if is_stopping => {
                 let answers = clients.into_iter().map(turn_away);
                 server.actions.answers.extend(answers);
             }
-            Event::Write(requests) => self.requests.propose_requests(server, requests),
+            Event::Write(requests) => {
+                let requests = requests.into_iter().map(|(client, it)| (client, it, None));
+                self.requests.propose_requests(server, requests);
+            }
+            Event::WriteAfter(successors) => {
+                let parts = |it: Successor| (it.client, it.request, Some(it.after));
+                self.requests
+                    .propose_requests(server, successors.into_iter().map(parts));
+            }
             Event::Read(clients) => {
                 for client in clients {
                     self.reads.wait(server, client, Question::Read);
@@ -231,7 +243,7 @@ impl Replica {
                 self.reads.wait(server, client, question);
             }
             Event::Changes(proposals) => self.changes.propose_changes(server, proposals)?,
-            Event::Executed(result) => self.proposals.finish(server, result)?,
+            Event::Executed(result) => self.proposals.finish(server, &mut self.reads, result)?,
             Event::Persisted(number) => {
                 server.drive(Input::Persisted(number))?;
                 server.release(number);
@@ -293,7 +305,11 @@ impl Replica {
                 attempt,
                 request,
             } => {
+                let is_own = from == server.core.id();
                 let task = Task {
+                    own: is_own
+                        .then(|| self.requests.own_request(origin.sequence))
+                        .flatten(),
                     origin,
                     request,
                     headroom: self.disks.headroom_of(from),
@@ -407,8 +423,12 @@ impl Replica {
         if !self.stopping.has_begun() {
             self.requests.record_start(server);
         }
+        self.requests.refuse_lost_successors(server);
         self.requests.retry_requests(server);
-        self.reads.retry_reads(server)?;
+        for write in self.reads.retry_reads(server)? {
+            let replies = Answer::Replies(write.replies);
+            self.requests.applied(server, write.origin, replies)?;
+        }
         self.maintenance.run_maintenance(server)?;
         self.announcement.retry_announcement(server)?;
         self.admin.finish_admin_commands(server)?;

@@ -1,8 +1,7 @@
 //! The limits on one request, and the reader that counts its work.
 
-use std::cell::Cell;
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -60,6 +59,8 @@ impl Default for Budget {
 impl Budget {
     /// Maximum number of bytes that a short read reads, and that it returns.
     pub const SHORT_BYTES: usize = 1 << 20;
+    /// Maximum size of a reply while the clients use too much memory. A larger one must wait.
+    pub const SMALL_REPLY_BYTES: usize = 16 << 10;
     /// Maximum time of a short read whose work is not proportional to its bytes.
     pub const SHORT_TIME: Duration = Duration::from_millis(5);
 
@@ -218,7 +219,7 @@ pub(crate) struct Metered<'a> {
     now: StoreTime,
     pub(crate) meter: Meter<'a>,
     /// See [`crate::Effects::expired_from_ms`].
-    pub(crate) expired_from_ms: Cell<u64>,
+    pub(crate) expired_from_ms: AtomicU64,
 }
 
 impl<'a> Metered<'a> {
@@ -242,24 +243,14 @@ impl<'a> Metered<'a> {
             reader,
             now,
             meter,
-            expired_from_ms: Cell::new(0),
+            expired_from_ms: AtomicU64::new(0),
         }
     }
 
-    /// Counts the read of a record. If it is an expired key, also notes when the key expired.
+    /// Counts the read of a record.
     #[inline]
     fn count(&self, key: &[u8], value: Option<&Bytes>) -> storage::Result<()> {
-        let expiry = value.and_then(|value| keyspace::expiry_in(key, value));
-        if let Some(at) = expiry.filter(|&at| self.now.has_passed(at)) {
-            // The remaining time is negative here. A key still exists during the millisecond of its
-            // expiry, so it counts as expired one millisecond later.
-            let from_ms = self
-                .now
-                .steady_ms
-                .saturating_add_signed(self.now.remaining_ms(at) + 1);
-            self.expired_from_ms.update(|ms| ms.max(from_ms));
-        }
-
+        note_expiry(&self.expired_from_ms, self.now, key, value);
         self.meter.count(value.map_or(0, Bytes::len))
     }
 
@@ -267,6 +258,20 @@ impl<'a> Metered<'a> {
     fn count_skipped(&self, keys: usize) -> storage::Result<()> {
         let scanned = if self.counts_fast() { 0 } else { keys };
         self.meter.count(scanned * RECORD_BYTES)
+    }
+}
+
+/// If a record is an expired key, raises `expired_from_ms` to the time at which it expired.
+#[inline]
+fn note_expiry(expired_from_ms: &AtomicU64, now: StoreTime, key: &[u8], value: Option<&Bytes>) {
+    let expiry = value.and_then(|value| keyspace::expiry_in(key, value));
+    if let Some(at) = expiry.filter(|&at| now.has_passed(at)) {
+        // The remaining time is negative here. A key still exists during the millisecond of its
+        // expiry, so it counts as expired one millisecond later.
+        let from_ms = now
+            .steady_ms
+            .saturating_add_signed(now.remaining_ms(at) + 1);
+        expired_from_ms.fetch_max(from_ms, Relaxed);
     }
 }
 
@@ -303,9 +308,10 @@ impl Reader for Metered<'_> {
     }
 
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
-        let meter = &self.meter;
+        let (meter, expired_from_ms, now) = (&self.meter, &self.expired_from_ms, self.now);
         Box::new(self.reader.scan(range, direction).map(move |entry| {
             let (key, value) = entry?;
+            note_expiry(expired_from_ms, now, &key, Some(&value));
             meter.count(key.len() + value.len())?;
             Ok((key, value))
         }))

@@ -1,6 +1,7 @@
 //! The function that turns a request into a reply and effects.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use commands::clock::StoreTime;
@@ -229,7 +230,8 @@ pub fn execute(
     // The mark is about this request, and the batch can hold several.
     effects.batch.set_frees_space(false);
     effects.read_bytes += reader.meter.read_bytes();
-    effects.expired_from_ms = effects.expired_from_ms.max(reader.expired_from_ms.get());
+    let expired_from_ms = reader.expired_from_ms.load(Relaxed);
+    effects.expired_from_ms = effects.expired_from_ms.max(expired_from_ms);
 
     result.map_err(|error| {
         effects.batch.truncate(start);

@@ -24,6 +24,8 @@ pub struct Request {
     /// See [`commands::Context::touches_keys`]. It is not encoded, because only writes are passed
     /// to another server.
     pub(crate) touches_keys: bool,
+    /// See [`Request::require_reported_changes`]. It is not encoded either.
+    pub(crate) needs_reported_changes: bool,
     /// The id of the connection, if it tracks keys and wants no invalidations for its own changes.
     pub(crate) noloop_id: Option<u64>,
 }
@@ -126,6 +128,7 @@ impl Request {
             user: None,
             noloop_id: None,
             touches_keys: true,
+            needs_reported_changes: false,
             access,
         }
     }
@@ -150,6 +153,26 @@ impl Request {
         if self.access == Access::Read && self.watched().is_empty() {
             self.access = Access::StaleRead;
         }
+    }
+
+    /// Makes the request see each change that the backend has reported to its clients, even before
+    /// its commit. A client that will be told of later changes must not miss an earlier one.
+    #[inline]
+    pub fn require_reported_changes(&mut self) {
+        self.needs_reported_changes = true;
+    }
+
+    /// Returns true if the request can be executed on the acknowledged data, while later writes
+    /// wait for their commit. Its reply must then not depend on an
+    /// [expired key](crate::Effects::expired_from_ms), because such a write may have renewed it.
+    pub fn can_ignore_pending_writes(&self) -> bool {
+        // An engine has counted only its latest keys.
+        let counts_keys = |call: &Call| matches!(call.id.name(), "DBSIZE" | "MEMORY");
+        self.is_read_only()
+            && !self.has_script
+            && !self.needs_reported_changes
+            && self.watched().is_empty()
+            && !self.calls().iter().any(counts_keys)
     }
 
     /// Creates the request for one command or script. `args` begin with the command's name.
@@ -333,6 +356,13 @@ impl Request {
             });
             keyspace::prefetch(reader, first.database, keys);
         }
+    }
+
+    /// Returns true if the request contains PUBLISH or SPUBLISH.
+    pub fn publishes(&self) -> bool {
+        self.calls()
+            .iter()
+            .any(|call| call.command().message().is_some())
     }
 
     /// Puts the results of `count` into the replies to PUBLISH, for a request that another server

@@ -1,5 +1,6 @@
 //! The interface between a connection and the place where the data is stored.
 
+use std::pin::Pin;
 use std::time::Duration;
 
 use commands::Command;
@@ -32,7 +33,8 @@ pub trait Backend: Clone + Send + 'static {
 
     /// Executes the first of `requests` and any number of the following ones, in order. Commits
     /// their effects, and appends one reply for each of them to the empty `executed`. The handler
-    /// submits the other requests again, so stop when the replies become large.
+    /// submits the other requests again, so stop when the replies become large. Instead of waiting
+    /// for the commit, it can set [`Executed::commit`].
     ///
     /// Each server that has the data must [report](crate::Clients::report_changes) the
     /// changes, and [post](crate::Clients::post) the messages before it replies.
@@ -43,6 +45,10 @@ pub trait Backend: Clone + Send + 'static {
         requests: &[Request],
         executed: &mut Executed,
     ) -> impl Future<Output = ()> + Send;
+
+    /// Works like [`Backend::submit`] while the [`Commit`]s of the connection's earlier requests
+    /// have not ended. It never waits, and may do nothing.
+    fn submit_next(&mut self, _requests: &[Request], _executed: &mut Executed) {}
 
     /// Executes a blocking command without waiting for its commit, so that the next commands of a
     /// pipeline can share it. The reply must not reach the client before [`Backend::commit`] has
@@ -85,7 +91,7 @@ pub trait Backend: Clone + Send + 'static {
 }
 
 /// The result of [`Backend::submit`]. A connection reuses it, to save allocations.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct Executed {
     /// One reply for each request that was executed.
     pub replies: Vec<Reply>,
@@ -94,6 +100,8 @@ pub struct Executed {
     pub durations: Vec<Duration>,
     /// True if the call did not wait for a commit or another server.
     pub was_immediate: bool,
+    /// Replaces `replies` if they wait for a commit.
+    pub commit: Option<Commit>,
 }
 
 impl Executed {
@@ -104,10 +112,33 @@ impl Executed {
     }
 }
 
-pub(crate) async fn submit_one(backend: &mut impl Backend, request: Request) -> Reply {
+/// Requests whose replies wait for a commit. Their connection can read on meanwhile.
+pub struct Commit {
+    /// The number of requests.
+    pub requests: usize,
+    /// The memory of the replies that exist already, in bytes.
+    pub reply_bytes: usize,
+    /// The replies to the first of these requests. The others are not executed, and neither are
+    /// those of the connection's later commits. Only after [`Backend::submit_next`] may the list
+    /// be empty.
+    pub replies: Pin<Box<dyn Future<Output = Vec<Reply>> + Send>>,
+}
+
+/// Calls [`Backend::submit`], and waits for the replies.
+pub(crate) async fn submit_and_wait(
+    backend: &mut impl Backend,
+    requests: &[Request],
+) -> Vec<Reply> {
     let mut executed = Executed::default();
-    backend.submit(&[request], &mut executed).await;
-    let reply = executed.replies.pop();
+    backend.submit(requests, &mut executed).await;
+    match executed.commit {
+        Some(commit) => commit.replies.await,
+        None => executed.replies,
+    }
+}
+
+pub(crate) async fn submit_one(backend: &mut impl Backend, request: Request) -> Reply {
+    let reply = submit_and_wait(backend, &[request]).await.pop();
     reply.expect("a backend answers the first request")
 }
 

@@ -145,7 +145,10 @@ async fn retry(
     backend: &mut impl Backend,
 ) -> Reply {
     let mut batch = waiter.begin_batch();
-    if let Some(reply) = probe(call, Stage::RetryProbe, session, backend).await {
+    // A probe would not see an element that is only announced.
+    if !batch.is_announced
+        && let Some(reply) = probe(call, Stage::RetryProbe, session, backend).await
+    {
         return reply;
     }
 
@@ -186,9 +189,7 @@ async fn submit_batch(
     for (_, slot) in &followers {
         requests.push(slot.retry.clone().expect("a claimed client is waiting"));
     }
-    let mut executed = crate::Executed::default();
-    backend.submit(&requests, &mut executed).await;
-    let mut replies = executed.replies;
+    let mut replies = crate::backend::submit_and_wait(backend, &requests).await;
 
     let served = replies.iter().all(ends_wait).then_some(replies.len());
     let own_reply = replies.remove(0);
@@ -229,5 +230,6 @@ async fn submit(body: Body, session: &Session, backend: &mut impl Backend) -> Re
 fn request(body: Body, session: &Session) -> Request {
     let mut request = Request::new(session.database(), body);
     session.configure(&mut request);
+    request.require_reported_changes();
     request
 }

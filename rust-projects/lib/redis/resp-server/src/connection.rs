@@ -95,12 +95,13 @@ impl<'a, B: Backend> Connection<'a, B> {
                 if !self.client.clients.is_admitted(self.client.id()) {
                     return self.stream.write_all(TOO_MANY_CLIENTS).await;
                 }
+                self.finish_commits().await;
                 let can_skip = true;
                 self.refuse_commands(bytes, can_skip);
                 continue;
             }
 
-            if self.client.is_paused() {
+            if self.client.must_pause() {
                 Box::pin(self.pause()).await?;
                 continue;
             }
@@ -111,7 +112,7 @@ impl<'a, B: Backend> Connection<'a, B> {
             let was_restricted = self.requests.is_restricted;
             let mut next = self
                 .handler
-                .handle(&mut self.requests, &mut self.output)
+                .handle(&mut self.stream, &mut self.requests, &mut self.output)
                 .await;
             if was_restricted && !self.requests.is_restricted {
                 self.client.set_authenticated();
@@ -159,9 +160,19 @@ impl<'a, B: Backend> Connection<'a, B> {
         Box::pin(self.linger()).await
     }
 
+    /// Waits until each executed request has its reply in the output. Call it before anything that
+    /// may stall or end the connection.
+    async fn finish_commits(&mut self) {
+        let handler = self.handler.handler.as_mut();
+        if let Some(handler) = handler.filter(|it| it.pipeline.has_commits()) {
+            Box::pin(handler.finish_commits(&mut self.output)).await;
+        }
+    }
+
     /// Frees what the connection can while the server pauses, and sends its messages. Without any,
     /// waits for the end of the pause or for an event.
     async fn pause(&mut self) -> io::Result<()> {
+        self.finish_commits().await;
         if let Some(handler) = &self.handler.handler {
             handler.take_messages(&self.requests, &mut self.output);
         }
@@ -182,6 +193,7 @@ impl<'a, B: Backend> Connection<'a, B> {
 
     /// Carries out the decision of the drain. Returns the action that replaces `next`.
     async fn continue_drain(&mut self, since_stop: Duration, next: Next) -> io::Result<Next> {
+        self.finish_commits().await;
         match self.drain.decide(since_stop, self.exchange(next)) {
             Decision::Continue => return Ok(next),
             Decision::WaitForMore(gap) => {
@@ -482,6 +494,7 @@ impl<'a, B: Backend> Connection<'a, B> {
     /// client's next requests in the meantime: many clients write a whole pipeline before they
     /// read the first reply, so otherwise client and server would wait for each other.
     async fn send_and_receive(&mut self, sent: &mut usize) -> io::Result<()> {
+        self.finish_commits().await;
         self.client.fall_behind();
         let mut may_receive = !self.requests.is_restricted;
         loop {

@@ -1,6 +1,7 @@
 //! Connects a [`Pipeline`] to the buffers of a client's connection.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -9,6 +10,7 @@ use executor::coarse_time;
 use resp::Reply;
 
 use crate::blocking::Blocked;
+use crate::listener::Stream;
 use crate::output::Output;
 use crate::pipeline::Pipeline;
 use crate::requests::Requests;
@@ -26,7 +28,7 @@ const MAX_UNSENT_TIME: Duration = Duration::from_millis(10);
 pub(crate) enum Next {
     /// Wait for more input: all complete requests were executed, or a blocking command waits.
     Read,
-    /// Call the handler again: there may be more complete requests.
+    /// Call the handler again: there may be more complete requests, or commits to wait for.
     Again,
     /// Close the connection.
     Close,
@@ -53,14 +55,51 @@ impl<B: Backend> ClientHandler<B> {
 
     /// Executes complete requests in order, and appends their replies to `output`. Returns
     /// [`Next::Again`] before the replies take much memory or time, so that they are sent. Only
-    /// then can the server notice that the client has gone.
-    pub(crate) async fn handle(&mut self, requests: &mut Requests, output: &mut Output) -> Next {
+    /// then can the server notice that the client has gone. While replies wait for a commit, it
+    /// receives further requests from `stream`.
+    pub(crate) async fn handle(
+        &mut self,
+        stream: &mut Box<dyn Stream>,
+        requests: &mut Requests,
+        output: &mut Output,
+    ) -> Next {
         self.take_messages(requests, output);
-        let next = self.execute(requests, &mut output.buffer).await;
+        let next = self.execute(stream, requests, &mut output.buffer).await;
+        self.finish_run().await;
+        next
+    }
+
+    /// Waits for all commits, and appends their replies to `output`. Executes no further request.
+    pub(crate) async fn finish_commits(&mut self, output: &mut Output) {
+        while self.pipeline.has_commits() {
+            self.pipeline.wait_for_commit().await;
+            self.answer(&mut output.buffer).await;
+        }
+        self.finish_run().await;
+    }
+
+    async fn finish_run(&mut self) {
         if self.pipeline.is_in_run() {
             Box::pin(self.pipeline.finish_run()).await;
         }
-        next
+    }
+
+    async fn answer(&mut self, replies: &mut Vec<u8>) {
+        let encode = |reply: &Reply, protocol| reply.encode(protocol, replies);
+        self.pipeline.answer(encode).await;
+        self.client.record_session(&self.pipeline.session);
+    }
+
+    /// Returns true if more commands may be taken while earlier ones wait for their commits.
+    /// Otherwise the pipeline must become empty first.
+    fn can_read_on(&self) -> bool {
+        let client = &self.client;
+        self.pipeline.can_read_on()
+            && self.postponed.is_none()
+            && !client.has_messages()
+            && !client.is_paused()
+            && !client.closes_after_reply.load(Ordering::Relaxed)
+            && !client.clients.stopping.initialized()
     }
 
     /// Appends the client's oldest messages to `output`.
@@ -123,7 +162,12 @@ impl<B: Backend> ClientHandler<B> {
         self.pipeline.push(args);
     }
 
-    async fn execute(&mut self, requests: &mut Requests, replies: &mut Vec<u8>) -> Next {
+    async fn execute(
+        &mut self,
+        stream: &mut Box<dyn Stream>,
+        requests: &mut Requests,
+        replies: &mut Vec<u8>,
+    ) -> Next {
         let deadline = coarse_time() + MAX_UNSENT_TIME;
         let message_bytes = replies.len();
 
@@ -131,19 +175,29 @@ impl<B: Backend> ClientHandler<B> {
             if let Some(args) = self.postponed.take_if(|_| self.pipeline.is_empty()) {
                 Box::pin(self.push_with_records(args)).await;
             }
-            let has_taken_all = self.pipeline.is_empty() && self.fill(requests);
+            let can_take = self.pipeline.is_empty() || self.can_read_on();
+            let has_taken_all = can_take && self.fill(requests);
 
-            let pipeline = &mut self.pipeline;
             // A client that does not read its replies must not hold up the other waiting clients.
-            if pipeline.blocked().is_some() && replies.len() > message_bytes {
+            if self.pipeline.blocked().is_some() && replies.len() > message_bytes {
                 return Next::Again;
             }
-            if !pipeline.is_empty() {
-                pipeline
-                    .advance(|reply, protocol| reply.encode(protocol, replies))
-                    .await;
-                self.client.record_session(&pipeline.session);
+            if !self.pipeline.is_empty() {
+                self.pipeline.submit().await;
+                let reads_on = has_taken_all && self.can_read_on() && requests.can_read_on();
+                if reads_on {
+                    tokio::select! {
+                        biased;
+                        () = self.pipeline.wait_for_commit() => {}
+                        () = requests.read_on(stream) => continue,
+                    }
+                } else {
+                    self.pipeline.wait_for_commit().await;
+                }
+                self.answer(replies).await;
             }
+
+            let pipeline = &self.pipeline;
             if pipeline.session.is_authenticated() {
                 requests.lift_restrictions();
             }

@@ -3,7 +3,9 @@
 //! INFO has each field of Valkey 9.1 that has a true value here. `info/absent.txt` lists the
 //! others.
 
+use std::borrow::Cow;
 use std::fmt::Display;
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::UNIX_EPOCH;
 
@@ -19,9 +21,28 @@ use crate::stats::CommandUsage;
 use service::Address;
 use service::process::{Usage, operating_system, system_memory_bytes};
 
-/// The fields that never change, in the format of INFO. Most count things that this server never
-/// does, such as forking.
-const CONSTANTS: &str = include_str!("info/constants.txt");
+/// The title of a section, and the names and values of its fields.
+type Section = (&'static str, Vec<Field>);
+type Field = (Cow<'static, str>, Cow<'static, str>);
+
+/// The fields that never change. Most count things that this server never does, such as forking.
+static CONSTANTS: LazyLock<Vec<Section>> = LazyLock::new(|| {
+    let section = |text: &'static str| {
+        let mut lines = text.lines();
+        let title = lines.next()?;
+        let fields = lines.filter_map(|line| line.split_once(':'));
+        Some((
+            title,
+            fields
+                .map(|(name, value)| (name.into(), value.into()))
+                .collect(),
+        ))
+    };
+    include_str!("info/constants.txt")
+        .split("# ")
+        .filter_map(section)
+        .collect()
+});
 
 /// The highest `used_memory` that this process has reported, or its peak resident memory.
 static PEAK_BYTES: AtomicU64 = AtomicU64::new(0);
@@ -31,8 +52,7 @@ static PEAK_BYTES: AtomicU64 = AtomicU64::new(0);
 pub struct Info<'a> {
     /// The arguments of INFO, in lower case.
     requested: &'a [String],
-    /// The title of each section, and the names and values of its fields.
-    sections: Vec<(&'static str, Vec<(String, String)>)>,
+    sections: Vec<Section>,
     memory_limit: Option<MemoryLimit>,
 }
 
@@ -59,37 +79,34 @@ impl Info<'_> {
             return;
         };
 
-        let value = value.to_string().replace(['\r', '\n'], " ");
+        let mut value = value.to_string();
+        if value.bytes().any(|byte| matches!(byte, b'\r' | b'\n')) {
+            value = value.replace(['\r', '\n'], " ");
+        }
         match fields.iter_mut().find(|(other, _)| other == name) {
-            Some((_, old)) => *old = value,
-            None => fields.push((name.to_owned(), value)),
+            Some((_, old)) => *old = value.into(),
+            None => fields.push((name.to_owned().into(), value.into())),
         }
     }
 
     /// Returns the fields of a section, which it adds if necessary; `None` if the client did not
     /// ask for it.
-    fn section(&mut self, title: &'static str) -> Option<&mut Vec<(String, String)>> {
-        if !self.wants(title) {
-            return None;
-        }
-
+    fn section(&mut self, title: &'static str) -> Option<&mut Vec<Field>> {
         let known = self.sections.iter().position(|(other, _)| *other == title);
-        let position = known.unwrap_or_else(|| {
-            self.sections.push((title, Vec::new()));
-            self.sections.len() - 1
-        });
+        let position = known.or_else(|| {
+            self.wants(title).then(|| {
+                self.sections.push((title, Vec::new()));
+                self.sections.len() - 1
+            })
+        })?;
         Some(&mut self.sections[position].1)
     }
 
     /// Adds the [`CONSTANTS`], and the sections that may stay empty.
     fn set_constants(&mut self) {
-        let mut section = "";
-        for line in CONSTANTS.lines() {
-            if let Some(title) = line.strip_prefix("# ") {
-                section = title;
-                self.section(title);
-            } else if let Some((name, value)) = line.split_once(':') {
-                self.set(section, name, value);
+        for (title, constants) in &*CONSTANTS {
+            if let Some(fields) = self.section(title) {
+                fields.extend_from_slice(constants);
             }
         }
     }
@@ -179,13 +196,15 @@ impl Info<'_> {
 
     /// Returns the text of the reply.
     pub fn into_text(self) -> String {
-        let sections = self.sections.iter().map(|(title, fields)| {
-            let lines = fields
-                .iter()
-                .map(|(name, value)| format!("{name}:{value}\r\n"));
-            format!("# {title}\r\n{}", lines.collect::<String>())
-        });
-        sections.collect::<Vec<_>>().join("\r\n")
+        let mut text = String::new();
+        for (title, fields) in &self.sections {
+            let separator = if text.is_empty() { "" } else { "\r\n" };
+            text.extend([separator, "# ", title, "\r\n"]);
+            for (name, value) in fields {
+                text.extend([name, ":", value, "\r\n"]);
+            }
+        }
+        text
     }
 }
 
@@ -202,8 +221,17 @@ impl Clients {
         // Some tools expect the version in the first line.
         info.set("Server", "redis_version", REDIS_VERSION);
         info.set_constants();
-        self.describe_server(&mut info);
-        self.describe_memory(&mut info);
+        info.set(
+            "Cluster",
+            "cluster_enabled",
+            u8::from(self.emulates_cluster()),
+        );
+        if info.wants("Server") {
+            self.describe_server(&mut info);
+        }
+        if info.wants("Memory") || info.wants("CPU") {
+            self.describe_memory(&mut info);
+        }
         self.describe_errors(&mut info);
         if info.wants("Clients") {
             self.describe_connections(&mut info);
@@ -212,23 +240,28 @@ impl Clients {
             self.describe_load(&mut info);
         }
 
+        if info.wants("Commandstats") {
+            self.describe_commands(&mut info);
+        }
+        info
+    }
+
+    fn describe_commands(&self, info: &mut Info<'_>) {
         for CommandUsage { name, calls, took } in self.stats.commands.used() {
             let micros = took.as_micros();
             let per_call = micros as f64 / calls as f64;
             let value = format_args!("calls={calls},usec={micros},usec_per_call={per_call:.2}");
             info.set("Commandstats", &format!("cmdstat_{name}"), value);
         }
-        info
     }
 
     fn describe_server(&self, info: &mut Info<'_>) {
-        let is_cluster = self.emulates_cluster();
-        info.set("Cluster", "cluster_enabled", u8::from(is_cluster));
+        static SYSTEM: LazyLock<String> = LazyLock::new(operating_system);
 
         let mut set = |name: &str, value: &dyn Display| info.set("Server", name, value);
         set("redis_mode", &self.options.mode());
         set("server_mode", &self.options.mode());
-        set("os", &operating_system());
+        set("os", &*SYSTEM);
         set("arch_bits", &usize::BITS);
         let is_linux = cfg!(target_os = "linux");
         set(

@@ -33,6 +33,7 @@
 //!   pipeline     turns commands into requests, and keeps their replies in order
 //!     session      checks each command, and executes those about the connection
 //!     backend      executes all other commands with the crate `executor`, and commits them
+//!     commits      holds the replies that wait for the disk, while the connection reads on
 //! ```
 //!
 //! The modules form five layers. Each layer depends only on those listed before it, and on
@@ -43,13 +44,15 @@
 //!    owns, such as subscribers and tracked keys. They refer back to it, because delivering to one
 //!    client can exceed the memory budget and evict another.
 //! 3. `session`, `info` and `script_host` handle the commands that need no backend.
-//! 4. `backend` is the interface to the data; `records`, `coordination` and `blocking` build on it.
+//! 4. `backend` is the interface to the data; `commits`, `records`, `coordination` and `blocking`
+//!    build on it.
 //! 5. `pipeline`, `handler`, `loading`, `connection` and `server` drive the requests, as shown
 //!    above. `drain` decides when a stopping server closes a connection.
 
 mod backend;
 mod blocking;
 mod clients;
+mod commits;
 mod config;
 mod connection;
 mod consumers;
@@ -78,7 +81,7 @@ pub mod unfinished_copy;
 
 use std::str::FromStr;
 
-pub use backend::{Backend, Executed, Refusal};
+pub use backend::{Backend, Commit, Executed, Refusal};
 use clients::Memory;
 pub use clients::{CensusReport, Client, Clients, Waiters};
 pub use config::{ClientOptions, DEFAULT_ADDR, DataSize, parse_size};

@@ -9,6 +9,7 @@ use resp::Reply;
 use tokio::sync::SetOnce;
 
 use crate::handler::{ClientHandler, Next};
+use crate::listener::Stream;
 use crate::output::Output;
 use crate::pipeline::Pipeline;
 use crate::requests::Requests;
@@ -42,7 +43,12 @@ impl<B: Backend> LoadingHandler<B> {
     }
 
     /// Works like [`ClientHandler::handle`].
-    pub(crate) async fn handle(&mut self, requests: &mut Requests, output: &mut Output) -> Next {
+    pub(crate) async fn handle(
+        &mut self,
+        stream: &mut Box<dyn Stream>,
+        requests: &mut Requests,
+        output: &mut Output,
+    ) -> Next {
         if self.handler.is_none()
             && let Some(make_backend) = self.make_backend.get()
         {
@@ -55,7 +61,7 @@ impl<B: Backend> LoadingHandler<B> {
             ));
         }
         if let Some(handler) = &mut self.handler {
-            return handler.handle(requests, output).await;
+            return handler.handle(stream, requests, output).await;
         }
 
         let Some(request) = requests.take() else {

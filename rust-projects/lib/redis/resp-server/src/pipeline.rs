@@ -5,6 +5,8 @@
 //! command is added behind it until it has its reply. A blocking command is a barrier too, unless
 //! the backend can serve it at once.
 //!
+//! While requests wait for their [commit](crate::commits), further ones can follow them.
+//!
 //! Consecutive commands that subscribe or unsubscribe form a *run*. In a cluster, a run needs one
 //! exchange with the other nodes instead of one for each command.
 
@@ -20,6 +22,7 @@ use resp::{Protocol, Reply};
 use storage::MemoryEngine;
 
 use crate::blocking::Blocked;
+use crate::commits::Commits;
 use crate::session::Admitted;
 use crate::{Backend, Client, Executed, Memory, Session, consumers};
 
@@ -27,6 +30,8 @@ use crate::{Backend, Client, Executed, Memory, Session, consumers};
 const MAX_STEPS: usize = 1024;
 /// Number of commands for which an idle connection keeps memory, unless the server is crowded.
 const IDLE_STEPS: usize = 64;
+/// Memory of finished transactions at which a connection stops reading on, in bytes.
+const MAX_COPIED_BYTES: usize = 64 << 10;
 /// Maximum memory for the watched keys of a connection, in bytes.
 const MAX_WATCHED_BYTES: usize = 8 << 20;
 /// Maximum time for the commands about the connection or the server in one transaction.
@@ -41,6 +46,8 @@ pub(crate) struct Pipeline<B: Backend> {
     steps: VecDeque<(Step, Option<Protocol>)>,
     /// One request for each [`Step::Submit`].
     requests: Vec<Request>,
+    /// The first of these, if the backend has them already.
+    commits: Commits,
     /// Empty lists for the backend, kept to save allocations.
     executed: Executed,
     /// Memory of the transactions and the blocking commands. Other requests are parts of the read
@@ -82,6 +89,7 @@ impl<B: Backend> Pipeline<B> {
             client,
             steps: VecDeque::new(),
             requests: Vec::new(),
+            commits: Commits::default(),
             executed: Executed::default(),
             copied_bytes: 0,
             served_bytes: 0,
@@ -111,6 +119,21 @@ impl<B: Backend> Pipeline<B> {
     /// Returns true if another command may be added now.
     pub(crate) fn has_room(&self) -> bool {
         !self.has_barrier && !self.is_closed && self.steps.len() < MAX_STEPS
+    }
+
+    /// Returns true if the backend has accepted requests whose replies are not known yet.
+    pub(crate) fn has_commits(&self) -> bool {
+        !self.commits.is_empty()
+    }
+
+    /// Returns true if further requests could be executed while all present ones wait for commits.
+    pub(crate) fn can_read_on(&self) -> bool {
+        self.has_commits()
+            && self.has_room()
+            && self.commits.has_room()
+            // This memory is freed only when the pipeline is empty.
+            && self.copied_bytes < MAX_COPIED_BYTES
+            && self.commits.requests() == self.requests.len()
     }
 
     /// Returns true if the connection must be closed, as after QUIT.
@@ -203,9 +226,9 @@ impl<B: Backend> Pipeline<B> {
             && !matches!(self.steps.front(), Some((Step::Connection(call), _)) if is_subscription(call))
     }
 
-    /// Submits the waiting requests once, and passes the replies that are then known to `send`.
-    /// Repeat it until the pipeline is empty.
-    pub(crate) async fn advance(&mut self, mut send: impl FnMut(&Reply, Protocol) + Send) {
+    /// Submits the waiting requests once. Repeat it, [`Self::wait_for_commit`] and
+    /// [`Self::answer`] until the pipeline is empty.
+    pub(crate) async fn submit(&mut self) {
         if self.is_at_end_of_run() {
             Box::pin(self.finish_run()).await;
         }
@@ -213,18 +236,47 @@ impl<B: Backend> Pipeline<B> {
             Box::pin(self.advance_blocked()).await;
         }
 
-        let mut executed = std::mem::take(&mut self.executed);
-        if !self.requests.is_empty() {
+        let submitted = self.commits.requests();
+        if submitted < self.requests.len() && self.commits.has_room() {
             self.client.set_executing(self.requests.len());
             self.report_memory();
             let began = coarse_time();
-            self.backend.submit(&self.requests, &mut executed).await;
-            self.client.set_executing(0);
-            self.record_durations(&executed, coarse_time() - began);
+            let (requests, executed) = (&self.requests[submitted..], &mut self.executed);
+            if submitted == 0 {
+                self.backend.submit(requests, executed).await;
+            } else {
+                self.backend.submit_next(requests, executed);
+            }
+
+            if submitted > 0 || executed.commit.is_some() {
+                self.commits.push(requests, executed, began);
+                self.report_memory();
+            } else {
+                self.finish_execution(began);
+            }
         }
         if self.needs_commit {
             Box::pin(self.commit()).await;
         }
+    }
+
+    /// Waits for the oldest commit, if there is one. Cancelling this changes nothing.
+    pub(crate) async fn wait_for_commit(&mut self) {
+        if self.has_commits() {
+            let began = self.commits.pop(&mut self.executed).await;
+            self.finish_execution(began);
+        }
+    }
+
+    /// Records that the backend has answered a call from the time `began`.
+    fn finish_execution(&mut self, began: Duration) {
+        self.client.set_executing(self.commits.requests());
+        self.record_durations(&self.executed, coarse_time() - began);
+    }
+
+    /// Passes the replies that are known to `send`.
+    pub(crate) async fn answer(&mut self, mut send: impl FnMut(&Reply, Protocol) + Send) {
+        let mut executed = std::mem::take(&mut self.executed);
 
         // Send the replies in order, up to the first command that has none yet.
         let mut requests = std::mem::take(&mut self.requests);
@@ -330,6 +382,9 @@ impl<B: Backend> Pipeline<B> {
     fn plan(&mut self, mut request: Request) -> Step {
         if self.session.tracks_reads() {
             self.client.track(request.read_keys());
+        }
+        if self.session.tracks_reads() || self.client.clients.trackers.broadcasts() {
+            request.require_reported_changes();
         }
         if request.changes_users() {
             self.has_barrier = true;
@@ -508,8 +563,8 @@ impl<B: Backend> Pipeline<B> {
         self.client
             .set_buffer_memory(Memory::Transaction, queued_bytes);
 
-        self.client
-            .set_buffer_memory(Memory::Session, self.copied_bytes);
+        let held_bytes = self.copied_bytes + self.commits.extra_bytes();
+        self.client.set_buffer_memory(Memory::Session, held_bytes);
 
         let bytes = (self.session.memory_bytes() + self.watched.bytes) as u64;
         if self.client.session_memory.bytes() != bytes {

@@ -1,11 +1,18 @@
 //! The input buffer of a connection.
 
+use std::future::poll_fn;
+use std::mem::MaybeUninit;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Poll, ready};
 
 use bytes::BytesMut;
 use resp::{Limits, ProtocolError, Request, RequestParser};
+use tokio::io::{AsyncRead, ReadBuf};
 
 use crate::Client;
+use crate::clients::MEMORY_UNIT_BYTES;
+use crate::listener::Stream;
 
 /// Maximum buffer space for one read, in bytes. A read has more space only while a large argument
 /// arrives.
@@ -102,6 +109,35 @@ impl Requests {
     /// Returns the size of the input once the current argument has arrived, in bytes.
     pub(crate) fn expected_bytes(&self) -> usize {
         self.needed_bytes() + self.parser.missing_bytes(&self.input)
+    }
+
+    /// Returns true if the next requests may arrive while earlier ones wait for their commit. Large
+    /// ones must wait for their turn.
+    pub(crate) fn can_read_on(&self) -> bool {
+        let clients = &self.client.clients;
+        self.error.is_none()
+            && self.expected_bytes() < clients.buffer_unit_bytes()
+            && !clients.backpressure.is_congested()
+    }
+
+    /// Waits for more bytes. After an error or the end of the stream it never completes: the
+    /// connection finds these itself, when it has sent the replies.
+    pub(crate) async fn read_on(&mut self, stream: &mut Box<dyn Stream>) {
+        let clients = &self.client.clients;
+        poll_fn(|context| {
+            // Earlier requests still use the input buffer, and most clients send nothing now.
+            let mut space = [MaybeUninit::uninit(); MEMORY_UNIT_BYTES];
+            let mut buffer = ReadBuf::uninit(&mut space[..clients.buffer_unit_bytes()]);
+            let result = ready!(Pin::new(&mut *stream).poll_read(context, &mut buffer));
+            if result.is_err() || buffer.filled().is_empty() {
+                return Poll::Pending;
+            }
+
+            clients.stats.count_read(buffer.filled().len());
+            self.input.extend_from_slice(buffer.filled());
+            Poll::Ready(())
+        })
+        .await;
     }
 
     /// Returns the next request; `None` if it has not arrived completely.

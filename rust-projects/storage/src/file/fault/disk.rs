@@ -143,6 +143,10 @@ pub(super) struct Inode {
     pub(super) durable: Pages,
     /// The changes since the last sync, in order.
     pending: Vec<Change>,
+    /// Number of all changes so far.
+    pub(super) changes: usize,
+    /// Number of syncs that have lost data. Each open file reports them once, as on Linux.
+    pub(super) errors: u64,
     /// Pages that a failed sync marked as clean without writing them. Later writes to these pages
     /// do not reach the disk either, unless a truncation has removed the pages from the file
     /// in the meantime (measured on ext4).
@@ -185,10 +189,13 @@ impl Inode {
     fn change(&mut self, change: Change) {
         change.apply(&mut self.cached);
         self.pending.push(change);
+        self.changes += 1;
     }
 
-    pub(super) fn sync(&mut self) {
-        for change in self.pending.drain(..) {
+    /// Ends a sync that has begun after this number of `changes`.
+    pub(super) fn sync(&mut self, changes: usize) {
+        let covered = self.pending.len().saturating_sub(self.changes - changes);
+        for change in self.pending.drain(..covered) {
             match change {
                 Change::Write { offset, data } => {
                     for PageSpan { page, within, span } in spans(offset, data.len()) {
@@ -208,6 +215,7 @@ impl Inode {
     /// Does what Linux does after a failed writeback: marks the pages as clean, so that later syncs
     /// do not write them.
     pub(super) fn drop_pending(&mut self) {
+        self.errors += 1;
         for change in self.pending.drain(..) {
             if let Change::Write { offset, data } = change {
                 self.lost
@@ -235,6 +243,8 @@ impl Inode {
         *self = Self {
             cached: Pages::from_bytes(bytes),
             durable: Pages::from_bytes(bytes),
+            changes: self.changes,
+            errors: self.errors,
             handles: self.handles,
             ..Self::default()
         };

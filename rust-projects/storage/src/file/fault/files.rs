@@ -3,12 +3,13 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::MutexGuard;
 
 use super::disk::InodeId;
 use super::state::{Refusal, State};
-use super::{FaultFs, Operation, Record};
+use super::{Fault, FaultFs, Operation, Record};
 use crate::file::{DirLock, DiskSpace, File, FileSystem};
 use crate::{Error, Result};
 
@@ -45,6 +46,7 @@ impl FaultFs {
             fs: self.clone(),
             id,
             path: path.to_owned(),
+            reported_errors: state.disk.inode(id).errors.into(),
         })
     }
 
@@ -199,6 +201,7 @@ struct FaultFile {
     fs: FaultFs,
     id: InodeId,
     path: PathBuf,
+    reported_errors: AtomicU64,
 }
 
 impl FaultFile {
@@ -278,18 +281,31 @@ impl File for FaultFile {
 
     fn sync_data(&self) -> Result<()> {
         let path = self.path.clone();
-        let held = |state: &mut State| state.syncs_held && !state.crashed;
         let mut state = self.fs.state();
-        self.fs.shared.released.wait_while(&mut state, held);
+        let changes = state.disk.inode(self.id).changes;
+        if let Some(held) = &mut state.held_syncs {
+            let number = held.len();
+            held.push(true);
+            self.fs.shared.released.wait_while(&mut state, |state| {
+                let is_held = state.held_syncs.as_ref().and_then(|held| held.get(number));
+                is_held == Some(&true) && !state.crashed
+            });
+        }
 
         perform(state, Operation::SyncData { path }, |state, refusal| {
             let inode = state.disk.inode_mut(self.id);
             match &refusal {
-                None => inode.sync(),
+                None => inode.sync(changes),
                 Some(refusal) if refusal.loses_data => inode.drop_pending(),
                 Some(_) => {}
             }
-            refusal.map_or(Ok(()), |refusal| Err(refusal.error))
+
+            let reported = self.reported_errors.swap(inode.errors, Ordering::Relaxed);
+            match refusal {
+                Some(refusal) => Err(refusal.error),
+                None if reported < inode.errors => Err(Fault::Io.error()),
+                None => Ok(()),
+            }
         })
     }
 

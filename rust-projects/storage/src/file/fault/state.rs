@@ -52,7 +52,8 @@ pub(super) struct State {
     pub(super) capacity: Option<u64>,
     pub(super) crash_at: Option<PlannedCrash>,
     pub(super) crashed: bool,
-    pub(super) syncs_held: bool,
+    /// While syncs are held: for each one that has begun, whether it must still wait.
+    pub(super) held_syncs: Option<Vec<bool>>,
     pub(super) reads_held: bool,
     pub(super) waiting_reads: usize,
 }
@@ -67,7 +68,7 @@ impl State {
             capacity: None,
             crash_at: None,
             crashed: false,
-            syncs_held: false,
+            held_syncs: None,
             reads_held: false,
             waiting_reads: 0,
         }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use test_support::SmallDisk;
+use test_support::{SlowSyncs, SmallDisk};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -29,6 +29,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 pub(crate) struct Programs {
     pub(crate) node: PathBuf,
     pub(crate) admin: PathBuf,
+    /// The delay of the nodes' syncs.
+    pub(crate) slow_syncs: Option<SlowSyncs>,
 }
 
 /// The running cluster. Each node has a place, numbered from 1, with fixed addresses and links. If

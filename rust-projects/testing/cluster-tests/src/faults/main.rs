@@ -8,6 +8,9 @@
 //! change large [`collections`] at the same time. With transactions, TiKV's published client
 //! transfers money, and the transactions must see snapshot isolation ([`mod@bank`]).
 //!
+//! With `--server`, the clients use one `kvs-server` instead, which loses its power again and
+//! again.
+//!
 //! # What it guarantees
 //!
 //! A run fails if one of the following happens: a history has no valid order; a read at the end
@@ -39,6 +42,7 @@ mod plan;
 mod proxy;
 mod record;
 mod requests;
+mod server;
 mod summary;
 
 use std::io::{IsTerminal, Write};
@@ -50,7 +54,7 @@ use std::time::{Duration, Instant};
 
 use clap::Parser;
 use tempfile::TempDir;
-use test_support::SmallDisk;
+use test_support::{SlowSyncs, SmallDisk};
 use tokio::task::JoinHandle;
 
 use self::bank::Bank;
@@ -66,7 +70,8 @@ const DISK_MIB: u32 = 768;
 const EXAMPLES: &str = "\
 Examples:
   cargo run --release -p cluster-tests --bin faults -- --minutes 5 --without rollback
-  cargo run --release -p cluster-tests --bin faults -- --load transactions --seed 2026";
+  cargo run --release -p cluster-tests --bin faults -- --load transactions --seed 2026
+  cargo run --release -p cluster-tests --bin faults -- --server --sync-ms 4 --minutes 5";
 
 /// Runs real nodes under load and faults, and checks what clients saw.
 #[derive(clap::Parser)]
@@ -84,6 +89,12 @@ pub(crate) struct Arguments {
     /// Number of nodes
     #[arg(long, default_value_t = 3, value_parser = nodes)]
     nodes: usize,
+    /// Test one kvs-server with kills and power cuts, instead of a cluster
+    #[arg(long, conflicts_with_all = ["load", "nodes", "without", "json"])]
+    server: bool,
+    /// Let each sync take at least this long, as on a slow disk
+    #[arg(long, value_name = "MILLISECONDS")]
+    sync_ms: Option<u16>,
     /// Number of clients [default: 64 for --load keys, 16 for --load transactions]
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1000))]
     clients: Option<u16>,
@@ -96,8 +107,8 @@ pub(crate) struct Arguments {
     /// Directory for the data, on a disk [default: below the build directory]
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
-    /// Directory with kvs-node, kvs-admin and, for --load transactions, examples/bank [default:
-    /// build them]
+    /// Directory with kvs-server, kvs-node, kvs-admin and, for --load transactions, examples/bank
+    /// [default: build them]
     #[arg(long, value_name = "DIR")]
     programs: Option<PathBuf>,
     /// File for the results, as JSON
@@ -154,7 +165,18 @@ fn run(arguments: &Arguments) -> Result<(), Error> {
         Some(dir) => Ok(dir.join(name)),
         None => build(name),
     };
+    let delay = arguments.sync_ms.map(|ms| Duration::from_millis(ms.into()));
+    let slow_syncs = delay.map(SlowSyncs::build).transpose()?;
+    let runtime = tokio::runtime::Runtime::new().map_err(doing("start tokio"))?;
+    if arguments.server {
+        let program = program("kvs-server")?;
+        return keep_if_failed(data_dir(arguments.dir.as_deref())?, |dir| {
+            runtime.block_on(server::run(arguments, &program, slow_syncs.as_ref(), dir))
+        });
+    }
+
     let programs = Programs {
+        slow_syncs,
         node: program("kvs-node")?,
         admin: program("kvs-admin")?,
     };
@@ -164,7 +186,6 @@ fn run(arguments: &Arguments) -> Result<(), Error> {
         (Load::Transactions, None) => Some(build_example("bank")?),
     };
 
-    let runtime = tokio::runtime::Runtime::new().map_err(doing("start tokio"))?;
     keep_if_failed(data_dir(arguments.dir.as_deref())?, |dir| {
         let summary = runtime.block_on(inject(arguments, programs, bank.as_deref(), dir))?;
         println!("{summary}");

@@ -130,6 +130,9 @@ impl Members {
         if let Some(clock) = self.clocks.get(&place) {
             clock.attach(&mut command);
         }
+        if let Some(slow_syncs) = &self.programs.slow_syncs {
+            slow_syncs.attach(&mut command);
+        }
         Ok(command)
     }
 

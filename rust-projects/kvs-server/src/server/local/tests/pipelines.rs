@@ -243,3 +243,35 @@ fn blocking_command_reports_a_failed_sync() {
     let message = error_of(call(&mut client, "BLPOP jobs 0"));
     assert!(message.starts_with("UNKNOWN outcome: "), "{message}");
 }
+
+#[test]
+fn only_large_replies_wait_while_clients_use_too_much_memory() {
+    let disk = FaultFs::new();
+    let engine = open_engine(&disk, SyncPolicy::Always);
+    let server = TestServer::start_on(disk, engine, &["--max-client-memory-mib=16"]);
+    let mut bystander = server.client();
+    let job = "x".repeat(1 << 20);
+    for _ in 0..20 {
+        call(&mut bystander, &format!("RPUSH jobs {job}"));
+    }
+    call(&mut bystander, "SET key small");
+
+    // These replies fill the memory for as long as their sync takes.
+    server.disk.hold_syncs();
+    let mut workers = Vec::from_iter((0..20).map(|_| server.send("LPOP jobs\r\n")));
+    test_support::wait_until("the server pauses", || {
+        server.store.host.clients.is_paused()
+    });
+    let position = server.engine.applied();
+    assert_eq!(call(&mut bystander, "GET key"), Reply::bulk("small"));
+    let _writer = server.send("INCR n\r\n");
+    server.wait_until_applied(position + 1);
+    assert!(server.store.host.clients.is_paused());
+
+    server.disk.release_syncs();
+    thread::scope(|scope| {
+        for worker in &mut workers {
+            scope.spawn(|| assert_receives(worker, &format!("${}\r\n{job}\r\n", job.len())));
+        }
+    });
+}

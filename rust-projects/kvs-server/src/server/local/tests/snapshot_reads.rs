@@ -62,7 +62,7 @@ fn concurrent_long_reads_each_keep_their_snapshot() {
 }
 
 #[test]
-fn long_read_waits_for_the_sync_of_earlier_writes() {
+fn long_read_neither_waits_for_a_pending_write_nor_sees_it() {
     let (server, _) = start();
     let mut reader = long_reader(&server);
     let position = server.engine.applied();
@@ -72,11 +72,7 @@ fn long_read_waits_for_the_sync_of_earlier_writes() {
 
     start_held_read(&server, &mut reader);
     server.disk.hold_reads(false);
-    wait_until("the read ends", || server.engine.stats().snapshots == 0);
-    assert_silent(&mut reader);
-
-    server.disk.release_syncs();
-    assert_reads(&mut reader, "new");
+    assert_reads(&mut reader, "old");
 }
 
 #[test]

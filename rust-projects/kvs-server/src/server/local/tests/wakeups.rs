@@ -57,7 +57,7 @@ fn committer_thread_wakes_waiting_tasks_through_one_relay_task() {
     let disk = FaultFs::new();
     let engine = Arc::new(open_engine(&disk, SyncPolicy::Always));
     let durability: Arc<dyn Durability> = Arc::clone(&engine) as _;
-    let (committer, thread) = Committer::start(durability).unwrap();
+    let committer = Committer::start(durability).unwrap();
     let mut relay = Task::new(Arc::clone(&committer).relay());
     assert!(relay.poll().is_pending());
     let mut batch = Batch::new();
@@ -74,9 +74,10 @@ fn committer_thread_wakes_waiting_tasks_through_one_relay_task() {
     let mut waits_longer = Task::new(committer.wait(position + 1, 1));
     assert!(waits_longer.poll().is_pending());
     relay.run_until_idle();
+    test_support::wait_until("the sync begins", || disk.held_syncs() == 1);
     disk.release_syncs();
-    // Wait for the thread, which ends after the requested commit.
-    committer.stop(thread);
+    // Wait for the threads, which end after the running commit.
+    committer.stop();
     assert_eq!(relay.wakeups(), 1);
     assert!(waiting.iter().all(|task| task.wakeups() == 0));
 
@@ -86,21 +87,6 @@ fn committer_thread_wakes_waiting_tasks_through_one_relay_task() {
         assert!(matches!(task.poll(), Poll::Ready(Ok(()))));
     }
     assert_eq!(waits_longer.wakeups(), 0);
-}
-
-#[test]
-fn commit_waits_for_the_expected_clients_but_not_forever() {
-    let engine = open_engine(&FaultFs::new(), SyncPolicy::Always);
-    let (committer, thread) = Committer::start(Arc::new(engine)).unwrap();
-    let mut gathering = Task::new(committer.gather(3, Duration::MAX));
-    for _ in 0..3 {
-        assert!(gathering.poll().is_pending());
-        assert!(Task::new(committer.wait(1, 5)).poll().is_pending());
-    }
-    assert!(gathering.poll().is_ready());
-    let mut gathering = Task::new(committer.gather(4, Duration::ZERO));
-    assert!(gathering.poll().is_pending() && gathering.poll().is_ready());
-    committer.stop(thread);
 }
 
 #[test]

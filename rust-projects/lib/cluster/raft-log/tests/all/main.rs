@@ -8,3 +8,4 @@ mod fixtures;
 mod log;
 mod model;
 mod support;
+mod syncs;

@@ -10,7 +10,7 @@ use replica::{Client, Event, WINDOW};
 use resp::Reply;
 use storage::WriteStall;
 
-use crate::support::{Cluster, command, single_reply};
+use crate::support::{Cluster, READ_THREADS, command, single_reply};
 
 const BUSY: Option<Answer> = Some(Answer::Refused(Refused::Busy));
 
@@ -321,8 +321,23 @@ fn long_reads_run_as_tasks_and_are_answered_in_parts() {
 fn long_read_that_has_waited_too_long_is_refused() {
     let mut cluster = Cluster::with_members(1, 1..=1, |_| {});
     cluster.write(1, "SETRANGE large 2000000 x");
-    cluster.server(1).pause_long_reads(true);
-    let read = cluster.read(1, "GET large");
+    cluster.tasks = Some(Vec::new());
+    let reads = [(); READ_THREADS + 1].map(|()| cluster.read(1, "GET large"));
     cluster.advance_ms(6000);
-    assert_eq!(cluster.answer(read), BUSY);
+    assert_eq!(cluster.answer(reads[READ_THREADS]), BUSY);
+}
+
+#[test]
+fn only_large_replies_wait_for_the_end_of_a_pause() {
+    let mut cluster = Cluster::with_members(1, 1..=1, |_| {});
+    cluster.write(1, "SETRANGE large 99999 x");
+    cluster.server(1).pause_long_reads(true);
+    let [large, small] = ["GET large", "STRLEN large"].map(|words| cluster.read(1, words));
+    assert_eq!(cluster.reply(small), Reply::Integer(100_000));
+    cluster.advance_ms(6000);
+    assert_eq!(cluster.answer(large), None);
+
+    cluster.server(1).pause_long_reads(false);
+    cluster.advance_ms(10);
+    assert!(matches!(cluster.reply(large), Reply::Bulk(_)));
 }

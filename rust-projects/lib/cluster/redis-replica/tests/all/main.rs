@@ -10,4 +10,6 @@ mod forwarding;
 mod fuzz;
 mod operating;
 mod stale;
+mod successors;
 mod support;
+mod unchanged;

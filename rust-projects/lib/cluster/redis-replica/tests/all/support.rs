@@ -9,7 +9,7 @@ use raft::{Configuration, Entry, Index, Message, NodeId, WriteNumber};
 use redis_replica::{Answer, RedisReplica, Task, Work, attested_value, encode};
 use replica::{
     Actions, Client, Event, Now, PeerMessage, Recovered, Replica, Request, Settings, Snapshot,
-    SnapshotReceiver, Staging, StateEngine, StateMachineError, StateWriter, Stop,
+    SnapshotReceiver, Staging, StateEngine, StateMachineError, StateWriter, Stop, Successor,
 };
 use resp::Reply;
 use storage::MemoryEngine;
@@ -250,6 +250,19 @@ impl Cluster {
     pub(crate) fn request(&mut self, node: NodeId, request: Request) -> Client {
         self.clients += 1;
         self.step(node, Event::Write(vec![(self.clients, request)]));
+        self.deliver();
+        self.clients
+    }
+
+    /// Like [`Self::write`], for a request that must follow the request `after`.
+    pub(crate) fn write_after(&mut self, node: NodeId, words: &str, after: Client) -> Client {
+        self.clients += 1;
+        let successor = Successor {
+            client: self.clients,
+            request: request(words),
+            after,
+        };
+        self.step(node, Event::WriteAfter(vec![successor]));
         self.deliver();
         self.clients
     }

@@ -7,8 +7,10 @@ use storage::{Overlay, Reader};
 
 use super::alarm::DiskAlarm;
 use super::pending::PendingState;
+use crate::event::Client;
 use crate::format::record::{Body, Effects, Record, Source};
 use crate::format::request::{Request, RequestId};
+use crate::state::sessions::WINDOW;
 
 /// The code that gives requests their meaning. Only the leader runs it, so it need not be
 /// deterministic. Its effects may be dropped, and the request may then be executed again.
@@ -57,6 +59,11 @@ pub struct Transaction<'a> {
     pub now: StoreTime,
     /// The steady time of the last entry that an application has written, or of a later entry.
     pub logged_ms: u64,
+    /// The application sets this if its replies are only right from this steady time on.
+    pub needed_ms: u64,
+    /// The application sets this if it has executed the whole request, so that a
+    /// [`Successor`](crate::Successor) may follow.
+    pub is_complete: bool,
     overlay: Overlay<'a>,
     alarm: DiskAlarm,
     written: Option<Effects>,
@@ -97,6 +104,27 @@ pub(crate) struct Task {
     pub(crate) request: Request,
     /// The headroom of the server that answers the client. It must store the effects first.
     pub(crate) headroom: u64,
+    /// `None` for the request of another server.
+    pub(crate) own: Option<OwnRequest>,
+}
+
+/// What the leader knows about a request of its own client.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct OwnRequest {
+    pub(crate) client: Client,
+    /// See [`crate::Successor::after`].
+    pub(crate) after: Option<Client>,
+    /// True if no other attempt of the request exists.
+    pub(crate) is_first_attempt: bool,
+}
+
+/// The result of a [`Task`].
+#[derive(Debug)]
+pub(crate) enum Outcome {
+    Logged,
+    /// The leader's own client gets these replies without a log entry, because nothing has changed.
+    Unchanged(Client, Vec<u8>),
+    Refused(Refused),
 }
 
 /// The identity of a [`Job`]. The leader drops the result of any job except its latest one.
@@ -136,8 +164,8 @@ pub(crate) struct Executed {
     pub(crate) written: Vec<u64>,
     /// The pending state after `entries`.
     pub(crate) pending: PendingState,
-    /// For each of the job's first tasks: the reason if it was refused.
-    pub(crate) refusals: Vec<Option<Refused>>,
+    /// One for each of the job's first tasks.
+    pub(crate) outcomes: Vec<Outcome>,
     pub(crate) needs_maintenance: bool,
 }
 
@@ -177,6 +205,8 @@ impl Job {
                 ..logged
             },
             logged_ms: logged.steady_ms,
+            needed_ms: 0,
+            is_complete: false,
             overlay: Overlay::with_changes(applied, std::mem::take(&mut self.pending.changes)),
             alarm: self.alarm,
             written: None,
@@ -185,7 +215,7 @@ impl Job {
             entries: Vec::new(),
             written: Vec::new(),
             pending: self.pending,
-            refusals: Vec::new(),
+            outcomes: Vec::new(),
             needs_maintenance: false,
         };
 
@@ -201,7 +231,8 @@ impl Job {
                 break;
             }
 
-            executed.refusals.push(separate_refusal(outcome)?.err());
+            let outcome = separate_refusal(outcome)?.unwrap_or_else(Outcome::Refused);
+            executed.outcomes.push(outcome);
             if application.should_yield() {
                 break;
             }
@@ -238,12 +269,18 @@ impl Executed {
         task: Task,
         transaction: &mut Transaction<'_>,
         application: &mut dyn Application,
-    ) -> Result<(), Failure> {
+    ) -> Result<Outcome, Failure> {
         // The entry of an earlier attempt answers a retry.
         if self.pending.state.sessions.contains(&task.origin) {
-            return Ok(());
+            return Ok(Outcome::Logged);
+        }
+        if let Some(after) = task.own.and_then(|own| own.after)
+            && !self.pending.completed.iter().rev().any(|&it| it == after)
+        {
+            return Err(Refused::Busy.into());
         }
 
+        (transaction.needed_ms, transaction.is_complete) = (0, false);
         let source = Source::Request(task.origin);
         let body = match task.request {
             Request::Execute(request) => {
@@ -253,10 +290,22 @@ impl Executed {
                 };
                 // Effects from before a refusal are already in the pending state, so they must get
                 // into the log.
-                match (transaction.written.take(), outcome) {
+                let effects = match (transaction.written.take(), outcome) {
                     (None, Err(why)) => return Err(why.into()),
-                    (written, _) => Body::Write(source, written.unwrap_or_default()),
+                    (written, _) => written.unwrap_or_default(),
+                };
+
+                // A successor keeps its entry, so that further ones can follow it.
+                if let Some(own) = task
+                    .own
+                    .filter(|it| it.is_first_attempt && it.after.is_none())
+                    && effects.batch.is_empty()
+                    && effects.broadcast.is_empty()
+                    && transaction.needed_ms <= transaction.logged_ms
+                {
+                    return Ok(Outcome::Unchanged(own.client, effects.replies));
                 }
+                Body::Write(source, effects)
             }
             // Reads wait for this entry, so it passes the disk alarm.
             Request::Barrier => Body::Write(source, Effects::default()),
@@ -267,7 +316,14 @@ impl Executed {
         };
 
         self.push(body, transaction.now);
-        Ok(())
+        if let Some(own) = task.own.filter(|_| transaction.is_complete) {
+            let completed = &mut self.pending.completed;
+            if completed.len() as u64 >= WINDOW {
+                completed.pop_front();
+            }
+            completed.push_back(own.client);
+        }
+        Ok(Outcome::Logged)
     }
 
     fn push_maintenance(&mut self, transaction: &mut Transaction<'_>) {

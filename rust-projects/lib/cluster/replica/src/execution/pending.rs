@@ -13,9 +13,12 @@
 //! The pending state is only a cache of the log. The leader drops it whenever effects do not get
 //! into the log, and then reads the entries again.
 
+use std::collections::VecDeque;
+
 use raft::{Core, Index};
 use storage::{Batch, Overlay, PendingChanges};
 
+use crate::event::Client;
 use crate::format::record::{Body, Record, Source};
 use crate::state::apply_state::ApplyState;
 use crate::state::error::{StateMachineError, malformed};
@@ -32,6 +35,8 @@ pub(crate) struct PendingState {
     /// The last entry that was read from the log. Once it is applied, the leader reads the log
     /// again, to free the applied changes. So it reads each entry at most once.
     pub(crate) read_up_to: Index,
+    /// The latest requests of this server's clients that it has logged completely, in this term.
+    pub(crate) completed: VecDeque<Client>,
 }
 
 impl PendingState {
@@ -44,6 +49,7 @@ impl PendingState {
             changes: overlay.into_changes(),
             state,
             read_up_to: core.last().index,
+            completed: VecDeque::new(),
         })
     }
 }

@@ -161,6 +161,15 @@ pub fn origin_of(command: &Bytes) -> Option<RequestId> {
     Record::decode(command).ok()?.body.origin()
 }
 
+/// Returns the changes to the engine's keys in a log entry, if it has any.
+#[must_use]
+pub fn changes_of(entry: &Entry) -> Option<Batch> {
+    match Record::from_entry(entry)?.ok()?.body {
+        Body::Write(_, effects) => Some(effects.batch),
+        _ => None,
+    }
+}
+
 /// An [`Op`] with references of type `B` to its keys and its value.
 #[derive(Serialize, Deserialize)]
 enum BorrowedOp<B> {

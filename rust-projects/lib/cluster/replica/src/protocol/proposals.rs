@@ -21,10 +21,11 @@ use std::collections::{BTreeMap, VecDeque};
 
 use raft::{Index, Input, NodeId, Refused, Term, Time};
 
-use crate::execution::job::{Job, JobId, JobResult, Task};
+use crate::execution::job::{Job, JobId, JobResult, Outcome, Task};
 use crate::execution::pending::PendingState;
 use crate::format::request::{MAX_BOOT, Request, RequestId};
 use crate::message::PeerMessage;
+use crate::protocol::reads::{Question, Reads, Unchanged};
 use crate::server::{Server, extra_time};
 use crate::state::error::StateMachineError;
 use crate::state::sessions::WINDOW;
@@ -50,6 +51,16 @@ impl Attempt {
     /// Returns true if a read waits for this attempt.
     fn is_barrier(&self) -> bool {
         matches!(self.task.request, Request::Barrier)
+    }
+
+    /// Returns the promise that this attempt will never be in the log.
+    fn refusal(&self, why: Refused) -> PeerMessage {
+        PeerMessage::NotProposed {
+            boot: self.task.origin.boot,
+            sequence: self.task.origin.sequence,
+            attempt: self.number,
+            why,
+        }
     }
 }
 
@@ -208,7 +219,10 @@ impl Proposals {
         // again, to free the applied changes.
         let pending = match self.pending.take() {
             Some(pending) if server.machine.applied().index < pending.read_up_to => pending,
-            _ => PendingState::read(&server.core, &server.machine)?,
+            old => PendingState {
+                completed: old.map(|old| old.completed).unwrap_or_default(),
+                ..PendingState::read(&server.core, &server.machine)?
+            },
         };
 
         // The time of the log must never go back.
@@ -256,10 +270,12 @@ impl Proposals {
         self.queue.drain(..count).collect()
     }
 
-    /// Proposes the entries of a job, unless its term has ended.
+    /// Proposes the entries of a job, unless its term has ended. Requests without an entry wait as
+    /// `reads`.
     pub(crate) fn finish(
         &mut self,
         server: &mut Server,
+        reads: &mut Reads,
         result: JobResult,
     ) -> Result<(), StateMachineError> {
         let is_current =
@@ -272,7 +288,7 @@ impl Proposals {
         self.is_log_open = false;
 
         // The requests that the job did not reach begin the next job, in the same order.
-        for attempt in running.attempts.drain(executed.refusals.len()..).rev() {
+        for attempt in running.attempts.drain(executed.outcomes.len()..).rev() {
             self.queue.push_front(attempt);
         }
 
@@ -289,10 +305,23 @@ impl Proposals {
         for bytes in executed.written {
             server.alarm.count(bytes);
         }
-        for (attempt, refusal) in running.attempts.into_iter().zip(executed.refusals) {
-            if let Some(why) = refusal {
-                server.alarm.has_refused |= why == Refused::DiskFull;
-                refuse(server, [attempt], why);
+        for (attempt, outcome) in running.attempts.into_iter().zip(executed.outcomes) {
+            match outcome {
+                Outcome::Logged => {}
+                Outcome::Unchanged(client, replies) => {
+                    let unchanged = Unchanged {
+                        term: result.id.term,
+                        index: server.core.last().index,
+                        origin: attempt.task.origin,
+                        replies,
+                        refusal: attempt.refusal(Refused::NotLeader(None)),
+                    };
+                    reads.wait(server, client, Question::Unchanged(Box::new(unchanged)));
+                }
+                Outcome::Refused(why) => {
+                    server.alarm.has_refused |= why == Refused::DiskFull;
+                    refuse(server, [attempt], why);
+                }
             }
         }
 
@@ -348,13 +377,7 @@ impl Proposals {
 
 /// Tells the servers that made these attempts that the attempts will never be in the log.
 fn refuse(server: &mut Server, attempts: impl IntoIterator<Item = Attempt>, why: Refused) {
-    for Attempt { task, number, .. } in attempts {
-        let message = PeerMessage::NotProposed {
-            boot: task.origin.boot,
-            sequence: task.origin.sequence,
-            attempt: number,
-            why,
-        };
-        server.send_to(task.origin.node, message);
+    for attempt in attempts {
+        server.send_to(attempt.task.origin.node, attempt.refusal(why));
     }
 }

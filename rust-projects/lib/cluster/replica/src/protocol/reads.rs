@@ -14,6 +14,8 @@ use std::sync::Arc;
 use raft::{Index, Input, ReadState, Refused, Term, Time};
 
 use crate::event::{Answer, Client, ConfirmedLeader};
+use crate::format::request::RequestId;
+use crate::message::PeerMessage;
 use crate::server::Server;
 use crate::state::error::StateMachineError;
 
@@ -24,6 +26,21 @@ pub(crate) enum Question {
     Read,
     /// Asks whether this server is still the leader in this term.
     Leadership(Term),
+    /// Asks whether the replies to a write are right.
+    Unchanged(Box<Unchanged>),
+}
+
+/// A write of the leader's own client that has changed nothing, so it has only read the pending
+/// state. Its replies are right if that is committed, and no other server has led meanwhile.
+#[derive(Debug)]
+pub(crate) struct Unchanged {
+    pub(crate) term: Term,
+    /// The last entry of the pending state.
+    pub(crate) index: Index,
+    pub(crate) origin: RequestId,
+    pub(crate) replies: Vec<u8>,
+    /// The message that lets this server send the request to the next leader.
+    pub(crate) refusal: PeerMessage,
 }
 
 #[derive(Debug)]
@@ -34,6 +51,16 @@ struct WaitingRead {
     /// later question serves the read.
     first_id: u64,
     deadline: Time,
+}
+
+impl WaitingRead {
+    /// Returns the entry that must be applied before the answer, for the commit index `committed`.
+    fn needed_index(&self, committed: Index) -> Index {
+        match &self.question {
+            Question::Unchanged(write) => committed.max(write.index),
+            Question::Read | Question::Leadership(_) => committed,
+        }
+    }
 }
 
 /// A question about the commit index that the leader has not answered yet.
@@ -110,7 +137,8 @@ impl Reads {
             Some(index) => {
                 let is_served = |waiting: &mut WaitingRead| waiting.first_id <= read.id;
                 let served = self.waiting.extract_if(.., is_served);
-                self.ready.extend(served.map(|waiting| (index, waiting)));
+                self.ready
+                    .extend(served.map(|it| (it.needed_index(index), it)));
             }
             None if is_latest => self.not_before = server.now.time + server.settings.retry,
             None => {}
@@ -118,8 +146,11 @@ impl Reads {
     }
 
     /// Asks the leader for the commit index if new reads need it, answers the reads that are ready,
-    /// and fails those that have waited too long.
-    pub(crate) fn retry_reads(&mut self, server: &mut Server) -> Result<(), StateMachineError> {
+    /// and fails those that have waited too long. Returns the writes whose replies are confirmed.
+    pub(crate) fn retry_reads(
+        &mut self,
+        server: &mut Server,
+    ) -> Result<Vec<Unchanged>, StateMachineError> {
         let now = server.now.time;
         self.refuse_to_lead(server);
         self.take_answers(server);
@@ -136,9 +167,9 @@ impl Reads {
             self.take_answers(server);
         }
 
-        self.answer_ready(server);
+        let confirmed = self.answer_ready(server);
         self.time_out_reads(server, now);
-        Ok(())
+        Ok(confirmed)
     }
 
     /// Refuses all questions about leadership in a term in which this server is no longer the
@@ -149,12 +180,16 @@ impl Reads {
         let refusal = Answer::Refused(Refused::NotLeader(server.core.leader()));
         let answers = &mut server.actions.answers;
 
-        let mut is_kept = |waiting: &WaitingRead| match waiting.question {
-            Question::Leadership(term) if leads != Some(term) => {
+        let mut is_kept = |waiting: &WaitingRead| match &waiting.question {
+            Question::Unchanged(write) if leads != Some(write.term) => {
+                server.loopback.push_back(write.refusal.clone());
+                false
+            }
+            &Question::Leadership(term) if leads != Some(term) => {
                 answers.push((waiting.client, refusal.clone()));
                 false
             }
-            Question::Leadership(_) | Question::Read => true,
+            Question::Leadership(_) | Question::Read | Question::Unchanged(_) => true,
         };
         self.waiting.retain(&mut is_kept);
         self.ready.retain(|(_, waiting)| is_kept(waiting));
@@ -166,9 +201,10 @@ impl Reads {
         }
     }
 
-    fn answer_ready(&mut self, server: &mut Server) {
+    fn answer_ready(&mut self, server: &mut Server) -> Vec<Unchanged> {
+        let mut confirmed = Vec::new();
         let Some(now) = server.time().filter(|_| !server.is_in_doubt()) else {
-            return;
+            return confirmed;
         };
         let applied = server.machine.applied().index;
 
@@ -181,9 +217,14 @@ impl Reads {
                     term,
                     engine: Arc::clone(server.machine.engine()),
                 }),
+                Question::Unchanged(write) => {
+                    confirmed.push(*write);
+                    continue;
+                }
             };
             server.actions.answers.push((waiting.client, answer));
         }
+        confirmed
     }
 
     fn time_out_reads(&mut self, server: &mut Server, now: Time) {
@@ -192,7 +233,8 @@ impl Reads {
         let mut keeps_waiting = |waiting: &mut WaitingRead| {
             waiting.deadline = waiting.deadline.max(earliest);
             let is_old = waiting.deadline <= now;
-            if is_old {
+            // A write has its own deadline.
+            if is_old && !matches!(waiting.question, Question::Unchanged(_)) {
                 answers.push((waiting.client, Answer::NoLeader));
             }
             !is_old

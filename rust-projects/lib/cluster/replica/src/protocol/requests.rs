@@ -4,6 +4,9 @@
 //! when the leader changes, or when the request is not answered in time. The replies arrive in the
 //! log entry with the request's effects, so they survive a change of the leader.
 //!
+//! A [successor](crate::Successor) has only one attempt, because further ones could overtake the
+//! request before it.
+//!
 //! Each start leaves at least one request in the log. So a server that has started from an older
 //! copy of its data finds requests there that it does not remember.
 
@@ -12,6 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use raft::{NodeId, Refused, Term, Time};
 
 use crate::event::{Answer, Client};
+use crate::execution::job::OwnRequest;
 use crate::format::request::{Request, RequestId};
 use crate::message::PeerMessage;
 use crate::server::{Server, extra_time};
@@ -28,6 +32,9 @@ struct PendingRequest {
     /// `None` for the request that records this server's start.
     client: Option<Client>,
     request: Request,
+    /// See [`crate::Successor::after`].
+    after: Option<Client>,
+    attempts: u64,
     /// Numbers of this request's attempts that have an unknown outcome. Each of these attempts may
     /// be in the log now or later.
     open_attempts: BTreeSet<u64>,
@@ -59,6 +66,8 @@ pub(crate) struct Requests {
     has_caught_up: bool,
     /// The earliest time for the next attempt to record this server's start.
     next_record: Time,
+    /// The term of the last applied entry.
+    applied_term: Term,
 }
 
 impl Requests {
@@ -69,6 +78,7 @@ impl Requests {
             attempts: 0,
             has_caught_up: false,
             next_record: Time::ZERO,
+            applied_term: 0,
         }
     }
 
@@ -107,6 +117,16 @@ impl Requests {
             .keys()
             .next()
             .map_or(sequence, |&first| first.min(sequence))
+    }
+
+    /// Describes this server's request `sequence`, if a client waits for it.
+    pub(crate) fn own_request(&self, sequence: u64) -> Option<OwnRequest> {
+        let pending = self.pending.get(&sequence)?;
+        Some(OwnRequest {
+            client: pending.client?,
+            after: pending.after,
+            is_first_attempt: pending.attempts == 1,
+        })
     }
 
     /// Answers the client of an applied request, if it waits on this server.
@@ -175,6 +195,22 @@ impl Requests {
         }
     }
 
+    /// Refuses the successors of earlier terms once an entry of a later one is applied. Terms never
+    /// decrease along the log, so their entries are lost.
+    pub(crate) fn refuse_lost_successors(&mut self, server: &mut Server) {
+        let term = server.machine.applied().term;
+        if std::mem::replace(&mut self.applied_term, term) == term {
+            return;
+        }
+
+        let is_lost = |_: &u64, it: &mut PendingRequest| {
+            it.after.is_some() && it.sent_to.is_some_and(|(sent_in, _)| sent_in < term)
+        };
+        for (_, lost) in self.pending.extract_if(.., is_lost) {
+            lost.answer(server, Answer::Refused(Refused::NotLeader(None)));
+        }
+    }
+
     /// Sends an empty request if the log has none from this start yet. Like any entry, it also
     /// makes the leader compare the hashes, so a returning server is checked even in an idle
     /// cluster.
@@ -185,26 +221,28 @@ impl Requests {
 
         if !is_recorded && is_due && server.has_peers() {
             self.next_record = server.now.time + server.settings.retry;
-            let sequence = self.accept(server, None, Request::Barrier);
+            let sequence = self.accept(server, None, Request::Barrier, None);
             self.submit(server, &[sequence]);
         }
     }
 
     /// Accepts new requests of clients, and passes them to the leader. Refuses them if too many
-    /// requests are waiting.
+    /// requests are waiting. Each may name the request that it must follow.
     pub(crate) fn propose_requests(
         &mut self,
         server: &mut Server,
-        requests: Vec<(Client, Request)>,
+        requests: impl Iterator<Item = (Client, Request, Option<Client>)>,
     ) {
         let mut accepted = Vec::new();
         let is_behind = server.is_behind();
-        for (client, request) in requests {
+        for (client, request, after) in requests {
             let next = self.last_sequence + 1;
             if is_behind || next >= self.oldest(next) + WINDOW {
                 server.refuse(client, Refused::Busy);
+            } else if after.is_some() && !(server.is_leader() && self.has_caught_up) {
+                server.refuse(client, Refused::NotLeader(server.core.leader()));
             } else {
-                accepted.push(self.accept(server, Some(client), request));
+                accepted.push(self.accept(server, Some(client), request, after));
             }
         }
 
@@ -212,11 +250,19 @@ impl Requests {
     }
 
     /// Adds a request to the pending ones, and returns its sequence number.
-    fn accept(&mut self, server: &Server, client: Option<Client>, request: Request) -> u64 {
+    fn accept(
+        &mut self,
+        server: &Server,
+        client: Option<Client>,
+        request: Request,
+        after: Option<Client>,
+    ) -> u64 {
         let timeout = server.settings.request_timeout + extra_time(request.size());
         let pending = PendingRequest {
             client,
             request,
+            after,
+            attempts: 0,
             open_attempts: BTreeSet::new(),
             sent_to: None,
             next_try: server.now.time,
@@ -248,12 +294,14 @@ impl Requests {
             };
 
             // A message to this server itself cannot be lost.
-            if server.core.id() == leader && pending.sent_to == Some((term, leader)) {
+            let has_arrived = server.core.id() == leader && pending.sent_to == Some((term, leader));
+            if has_arrived || (pending.after.is_some() && pending.attempts > 0) {
                 pending.next_try = pending.deadline;
                 continue;
             }
 
             pending.sent_to = Some((term, leader));
+            pending.attempts += 1;
             self.attempts += 1;
             let attempt = self.attempts;
             pending.open_attempts.insert(attempt);
@@ -307,7 +355,7 @@ impl Requests {
 
         let retry_at = server.now.time + server.settings.retry;
         pending.next_try = pending.next_try.min(retry_at);
-        if matches!(why, Refused::Busy | Refused::DiskFull) {
+        if matches!(why, Refused::Busy | Refused::DiskFull) || pending.after.is_some() {
             pending.answer(server, Answer::Refused(why));
             self.pending.remove(&sequence);
         }

@@ -7,7 +7,7 @@ use storage::{Batch, Direction, KeyRange};
 use crate::error::{CommandResult, SYNTAX, refuse};
 use crate::families::replies::Items;
 use crate::glob::{self, Case, Pattern};
-use crate::keyspace::{self, Kind};
+use crate::keyspace::{self, Kind, Metadata};
 use crate::parse::arguments::integer;
 use crate::parse::options::upper;
 use crate::types::{Collection, Table, decode_score};
@@ -188,9 +188,9 @@ fn read_page(
     let mut bytes = 0;
     let mut extra_steps = 0;
     let mut keys = Vec::new();
-    let engine_keys = context.reader.scan_keys(range, Direction::Forward);
-    for (examined, engine_key) in engine_keys.enumerate() {
-        let engine_key = engine_key?;
+    let needs_all = needs_metadata && pattern.is_none() && context.local.owns_data();
+    for (examined, record) in main_records(context, range, needs_all).enumerate() {
+        let (engine_key, envelope) = record?;
         // COUNT is a hint: a page ends early if it has read too much, or if matching would take too
         // long.
         if examined == max_keys || bytes >= max_bytes || extra_steps >= MAX_EXTRA_STEPS {
@@ -206,7 +206,7 @@ fn read_page(
         });
         if is_match && !needs_metadata {
             keys.push(Reply::Bulk(key));
-        } else if is_match && let Some(metadata) = context.get(&key)? {
+        } else if is_match && let Some(metadata) = live_metadata(context, &key, envelope)? {
             bytes += metadata.inline().map_or(0, Bytes::len);
             let type_name = metadata.type_name().as_bytes();
             if options
@@ -218,6 +218,34 @@ fn read_page(
         }
     }
     Ok((0, keys))
+}
+
+/// Returns the engine keys in `range`. Reading them `with_values` saves a lookup for each.
+fn main_records<'a>(
+    context: &'a Context<'_>,
+    range: &KeyRange,
+    with_values: bool,
+) -> Box<dyn Iterator<Item = Result<(Bytes, Option<Bytes>)>> + 'a> {
+    if with_values {
+        let records = context.reader.scan(range, Direction::Forward);
+        Box::new(records.map(|it| Ok(it.map(|(key, value)| (key, Some(value)))?)))
+    } else {
+        let keys = context.reader.scan_keys(range, Direction::Forward);
+        Box::new(keys.map(|key| Ok((key?, None))))
+    }
+}
+
+/// Works like [`Context::get`], but uses the key's `envelope` if that has been read.
+fn live_metadata(
+    context: &Context<'_>,
+    key: &[u8],
+    envelope: Option<Bytes>,
+) -> Result<Option<Metadata>> {
+    let Some(envelope) = envelope else {
+        return context.get(key);
+    };
+    let metadata = Metadata::decode(context.database, key, envelope)?;
+    Ok(Some(metadata).filter(|metadata| !metadata.is_expired(context.now)))
 }
 
 fn parse_cursor(text: &[u8]) -> Option<u64> {

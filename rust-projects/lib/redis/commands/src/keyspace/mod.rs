@@ -198,7 +198,8 @@ pub fn counts(reader: &dyn Reader, now: StoreTime) -> Result<Vec<KeyCount>> {
 pub(crate) fn count(reader: &dyn Reader, database: Database, now: StoreTime) -> Result<KeyCount> {
     let mut keys = reader.usage(database.column(Column::Metadata))?.keys;
     let mut entries = reader.usage(database.column(Column::Expiry))?.keys;
-    for entry in ExpiryEntry::due(reader, database, now).take(MAX_EXPIRED_IN_COUNT) {
+    let due = (entries > 0).then(|| ExpiryEntry::due(reader, database, now));
+    for entry in due.into_iter().flatten().take(MAX_EXPIRED_IN_COUNT) {
         // Other threads may write between these reads, so the differences can be negative.
         keys = keys.saturating_sub(u64::from(entry?.metadata(reader)?.is_some()));
         entries = entries.saturating_sub(1);

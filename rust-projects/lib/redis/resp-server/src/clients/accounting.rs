@@ -91,10 +91,11 @@ impl Entry {
 }
 
 impl Clients {
-    /// Returns true while the server must execute no request, because the connections use too much
-    /// memory.
+    /// Returns true while requests with more than a [small
+    /// reply](executor::Budget::SMALL_REPLY_BYTES) must wait, because the connections use too
+    /// much memory.
     pub fn is_paused(&self) -> bool {
-        self.is_paused.load(Ordering::SeqCst)
+        self.pause_limit.load(Ordering::SeqCst) > 0
     }
 
     /// Returns true if the budget may not suffice for one more request of the maximum size.
@@ -175,7 +176,7 @@ impl Clients {
         let mut total = self.stats.memory_bytes.load(Ordering::Relaxed) - old + new;
         if total <= self.max_bytes {
             list.exceeded_since = None;
-            self.set_paused(false);
+            self.set_paused(false, total);
         } else if !self.is_paused() || (new > old && total > MAX_OVERSHOOT * self.max_bytes) {
             total = self.decide(list, total);
         }
@@ -187,9 +188,10 @@ impl Clients {
         self.memory.resize(bytes as u64);
     }
 
-    fn set_paused(&self, is_paused: bool) {
+    fn set_paused(&self, is_paused: bool, total: usize) {
         if self.is_paused() != is_paused {
-            self.is_paused.store(is_paused, Ordering::SeqCst);
+            let limit = is_paused.then(|| budget::pause_limit(total, self.max_bytes));
+            self.pause_limit.store(limit.unwrap_or(0), Ordering::SeqCst);
             self.memory_freed.notify_waiters();
         }
     }
@@ -257,7 +259,7 @@ impl Clients {
         if total_bytes <= self.max_bytes {
             list.exceeded_since = None;
         }
-        self.set_paused(decision.pauses);
+        self.set_paused(decision.pauses, total_bytes);
         self.exceeded.notify_one();
         total_bytes
     }
@@ -342,6 +344,14 @@ impl Client {
     /// See [`Clients::is_paused`].
     pub fn is_paused(&self) -> bool {
         self.clients.is_paused()
+    }
+
+    /// Returns true if the connection must submit nothing during this pause: it has memory to free,
+    /// or small requests have taken too much.
+    pub fn must_pause(&self) -> bool {
+        let limit = self.clients.pause_limit.load(Ordering::SeqCst);
+        let total = || self.clients.stats.memory_bytes.load(Ordering::Relaxed);
+        limit > 0 && (total() > limit || self.memory_for(Memory::Replies) > 0)
     }
 
     /// Lets the backend wait with a request of this client until the [pause](Self::is_paused) ends.

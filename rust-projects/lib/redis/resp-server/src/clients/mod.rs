@@ -22,7 +22,7 @@ mod waiters;
 
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Instant;
 
 use command_line::secrets::Secret;
@@ -81,8 +81,8 @@ pub struct Clients {
     pub(crate) last_closed: Notify,
     next_id: AtomicU64,
     list: Mutex<List>,
-    /// True while the server executes nothing, so that memory can drain.
-    is_paused: AtomicBool,
+    /// During a pause, the total up to which requests with small replies go on; otherwise 0.
+    pause_limit: AtomicUsize,
     /// Notified when a pause ends.
     memory_freed: Notify,
     /// Notified when the budget is exceeded.
@@ -144,7 +144,7 @@ impl Clients {
             http_log: Mutex::default(),
             stats,
             list: Mutex::default(),
-            is_paused: AtomicBool::new(false),
+            pause_limit: AtomicUsize::new(0),
             memory_freed: Notify::new(),
             exceeded: Notify::new(),
         }

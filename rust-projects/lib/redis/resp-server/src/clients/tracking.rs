@@ -35,6 +35,8 @@ pub(crate) struct Trackers {
     table: Mutex<Table>,
     /// True if there is such a client. Without one, writes take no lock.
     exist: AtomicBool,
+    /// True if a client uses the mode BCAST.
+    broadcasts: AtomicBool,
     is_forbidden: AtomicBool,
 }
 
@@ -253,6 +255,12 @@ impl Trackers {
         self.table.lock().trackers.get(&id)?.user.clone()
     }
 
+    /// Returns true if a client uses the mode BCAST. It may then cache what any connection reads.
+    #[inline]
+    pub(crate) fn broadcasts(&self) -> bool {
+        self.broadcasts.load(Relaxed)
+    }
+
     /// Returns the number of clients with tracking.
     pub(crate) fn clients(&self) -> usize {
         self.table.lock().trackers.len()
@@ -280,6 +288,7 @@ impl Trackers {
     pub(crate) fn remove(&self, id: u64) {
         let mut table = self.table.lock();
         table.remove(id);
+        self.broadcasts.store(!table.prefixes.is_empty(), Relaxed);
         if table.trackers.is_empty() {
             *table = Table::default();
             self.exist.store(false, Relaxed);
@@ -343,6 +352,8 @@ impl Clients {
             user: session.user().cloned(),
         });
         self.trackers.exist.store(true, Relaxed);
+        let broadcasts = !table.prefixes.is_empty();
+        self.trackers.broadcasts.store(broadcasts, Relaxed);
         Ok(())
     }
 }

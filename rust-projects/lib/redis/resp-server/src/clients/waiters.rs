@@ -69,6 +69,29 @@ impl Waiters {
         }
     }
 
+    /// Returns true if a client waits.
+    pub fn exist(&self) -> bool {
+        self.exist.load(Relaxed)
+    }
+
+    /// Wakes the clients for which `changes` have an element, before these are committed. Writes
+    /// must see the changes, so that the commit of an attempt can overlap with theirs.
+    pub fn announce(&self, changes: &[Op]) {
+        let mut lists = self.lists.lock();
+        for change in changes {
+            let (Op::Put { key, .. } | Op::Delete { key }) = change else {
+                continue;
+            };
+            for list in lists.get_mut(key).into_iter().flatten() {
+                let available = list.queue.available_after(change);
+                list.is_announced = available > Some(0);
+                if list.is_announced {
+                    list.wake(available);
+                }
+            }
+        }
+    }
+
     /// Wakes the clients that wait for one of these engine keys.
     pub fn wake_keys(&self, keys: &[Bytes]) {
         let mut lists = self.lists.lock();
@@ -109,6 +132,8 @@ struct WaitList {
     members: BTreeMap<u64, Member>,
     /// Number of elements to take, if a change since the last batch has shown it.
     available: Option<u64>,
+    /// True if an element was [announced](Waiters::announce) since the last batch.
+    is_announced: bool,
     /// Number of consecutive attempts that have succeeded.
     streak: u64,
 }
@@ -174,6 +199,8 @@ pub(crate) type SlotGuard = OwnedMutexGuard<Slot>;
 pub(crate) struct Batch {
     /// The next clients in the list, the oldest first.
     pub(crate) followers: Vec<(Arc<Client>, SlotGuard)>,
+    /// See [`Waiters::announce`].
+    pub(crate) is_announced: bool,
     /// The key of the list; `None` if the client is not the oldest of any list.
     key: Option<Bytes>,
     /// The list's streak before this batch.
@@ -226,6 +253,7 @@ impl Waiter {
                     queue: queue.clone(),
                     members: [(ticket, member)].into(),
                     available: None,
+                    is_announced: false,
                     streak: 0,
                 }),
             }
@@ -252,7 +280,10 @@ impl Waiter {
     /// Claims the clients that can probably be served together with this one.
     pub(crate) fn begin_batch(&self) -> Batch {
         let mut lists = self.client.clients.waiters().lists.lock();
-        let size = |key: &&Bytes| self.led_list(&mut lists, key).map(|list| list.batch_size());
+        let size = |key: &&Bytes| {
+            let list = self.led_list(&mut lists, key)?;
+            Some((list.batch_size(), list.is_announced))
+        };
         let key = self.keys.iter().max_by_key(size);
         let Some(list) = key.and_then(|key| self.led_list(&mut lists, key)) else {
             return Batch::default();
@@ -266,6 +297,7 @@ impl Waiter {
         list.available = None;
         Batch {
             followers,
+            is_announced: std::mem::take(&mut list.is_announced),
             key: key.cloned(),
             streak: std::mem::take(&mut list.streak),
         }

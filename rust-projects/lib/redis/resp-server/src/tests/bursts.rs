@@ -101,3 +101,28 @@ fn follower_gets_its_job_despite_a_kill_and_a_timeout() {
     drop(slow_commit);
     assert_eq!(advance(follower), Some(Reply::bulk("second")));
 }
+
+#[test]
+fn announced_element_wakes_a_worker_before_its_commit() {
+    let store = Store::new();
+    let mut workers = blocked(&store, 1, "BLPOP jobs 0");
+    let clients = Arc::clone(&store.lock().unwrap().clients);
+
+    // The store executes the push, but reports it only as an entry of a log.
+    let push = executor::Request::command(Default::default(), words("RPUSH jobs a")).unwrap();
+    let mut effects = executor::Effects::default();
+    {
+        let store = &mut *store.lock().unwrap();
+        let budget = executor::Budget::default();
+        let executed = store
+            .executor
+            .execute(&push, &store.data, store.now, &budget, &mut effects);
+        executed.unwrap();
+        storage::Engine::write(&store.data, &effects.batch).unwrap();
+    }
+    assert_eq!(advance(&mut workers[0]), None);
+
+    clients.waiters().announce(effects.batch.ops());
+    let job = Reply::Array(vec![Reply::bulk("jobs"), Reply::bulk("a")]);
+    assert_eq!(advance(&mut workers[0]), Some(job));
+}

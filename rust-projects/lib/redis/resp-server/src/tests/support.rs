@@ -157,6 +157,15 @@ impl Backend for TestBackend {
     }
 }
 
+impl<B: Backend> Pipeline<B> {
+    /// Submits the waiting requests once, and passes their replies to `send`.
+    pub(crate) async fn advance(&mut self, send: impl FnMut(&Reply, Protocol) + Send) {
+        self.submit().await;
+        self.wait_for_commit().await;
+        self.answer(send).await;
+    }
+}
+
 pub(crate) struct Client {
     pub(crate) connection: Arc<crate::Client>,
     pub(crate) pipeline: Pipeline<TestBackend>,

@@ -3,7 +3,8 @@
 //! Clients that have not authenticated, or have been behind with reading for [`PATIENCE`], are
 //! *evicted* until the others fit. Much of the remaining excess *drains* by itself: replies and
 //! messages for prompt clients. The server waits for that in a *pause*, in which it executes
-//! nothing. Only if the other memory exceeds the budget too are further clients evicted.
+//! only requests with small replies. Only if the other memory exceeds the budget too are further
+//! clients evicted.
 
 use std::time::Duration;
 
@@ -101,6 +102,12 @@ impl Holder {
             _ => Some((Eviction::Close, lasting)),
         }
     }
+}
+
+/// Returns the memory at which a pause that begins at `total` also holds small requests. They can
+/// publish messages, or have large replies on another node.
+pub(super) fn pause_limit(total: usize, max: usize) -> usize {
+    (total + max / 2).min(MAX_OVERSHOOT * max)
 }
 
 /// Decides about `holders`, the newest first, which use `total` bytes. That has been more than the
