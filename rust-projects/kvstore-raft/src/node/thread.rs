@@ -545,10 +545,13 @@ impl Node {
                 }
             }
 
+            // A follower whose disk stalls would not learn that its pop is committed.
             let waiters = clients.waiters();
+            if !waiters.exist() || !self.replica.is_leader() {
+                return;
+            }
             let entries = actions.write.iter().flat_map(|write| &write.entries);
-            let announced =
-                entries.filter(|it| waiters.exist() && it.size() <= MAX_ANNOUNCED_BYTES);
+            let announced = entries.filter(|it| it.size() <= MAX_ANNOUNCED_BYTES);
             for changes in announced.filter_map(replica::changes_of) {
                 waiters.announce(changes.ops());
             }
@@ -620,7 +623,10 @@ impl Node {
         }
 
         match self.unwritten_since {
-            Some(since) if since.elapsed() >= MAX_UNWRITTEN_TIME => Err(NodeError::NoSpaceForLog),
+            Some(since) if since.elapsed() >= MAX_UNWRITTEN_TIME => {
+                self.step(Event::Stalled)?;
+                Err(NodeError::NoSpaceForLog)
+            }
             _ => Ok(()),
         }
     }
@@ -662,6 +668,7 @@ impl Node {
     fn finish_syncs(&mut self) -> Result<(), NodeError> {
         let mut durable = self.syncs.take_durable()?;
         if let Some(overdue) = self.syncs.take_overdue() {
+            self.step(Event::Stalled)?;
             self.log.sync()?;
             let speeds = self.inbox.disk_speeds();
             speeds.record(overdue.bytes, overdue.began, Instant::now());

@@ -8,7 +8,7 @@ use proto::tikv::kvrpcpb::{Context, RawGetRequest, RawPutRequest};
 use proto::tikv::pdpb::{GetMembersRequest, GetRegionRequest, TsoRequest, pd_client::PdClient};
 use proto::tikv::tikvpb::tikv_client::TikvClient;
 use resp::{ClientError, Reply};
-use test_support::{DEADLINE, Process, call, connect, leader, until};
+use test_support::{DEADLINE, Process, call, connect, info_number, leader, until, wait_until};
 
 use crate::support::start_cluster;
 
@@ -180,4 +180,27 @@ async fn read_that_hangs_does_not_delay_other_tikv_requests() {
     }
     let missing = tokio::time::timeout(DEADLINE, tikv.raw_get(get(u32::MAX))).await;
     assert!(missing.unwrap().unwrap().into_inner().not_found);
+}
+
+#[test]
+#[ignore = "needs strace"]
+fn job_is_not_lost_if_the_follower_of_a_waiting_worker_hangs() {
+    if !can_trace() {
+        return;
+    }
+    let cluster = start_cluster(3, "");
+    assert_eq!(cluster.ask(1, &["SET", "key", "value"]), Reply::OK);
+    let healthy = cluster.leader();
+    let stuck = healthy % 3 + 1;
+
+    let mut worker = connect(cluster.port(stuck));
+    let popped = std::thread::spawn(move || worker.call(&[b"BLPOP", b"jobs", b"0"]));
+    wait_until("the worker blocks", || {
+        info_number(cluster.port(stuck), "blocked_clients") == 1
+    });
+    let _strace = delay(cluster.pid(stuck), "fdatasync", 2 * DEADLINE);
+    let pushed = cluster.ask(healthy, &["RPUSH", "jobs", "job"]);
+
+    assert!(!matches!(popped.join().unwrap(), Ok(Reply::Array(_))));
+    assert_eq!(cluster.ask(healthy, &["LLEN", "jobs"]), pushed);
 }

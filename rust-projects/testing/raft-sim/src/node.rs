@@ -158,6 +158,7 @@ pub(crate) fn kind(event: &Event) -> u64 {
         Event::AdminCommand(client, _) => 11 | client << 8,
         Event::Executed(_) => 17,
         Event::Loaded { to, entries } => 16 | to << 8 | (entries.len() as u64) << 16,
+        Event::Stalled => 22,
         Event::Stop => 12,
         Event::Removed => 13,
         Event::Changes(changes) => 14 | (changes.len() as u64) << 8,

@@ -373,6 +373,13 @@ impl Backend for LocalBackend {
             ("SAVE", [option]) if option.eq_ignore_ascii_case(b"CHECKPOINT") => {
                 return Some(host.backups.save_checkpoint().await);
             }
+            // A pending write must not appear after its client was killed, or without its event.
+            ("CLIENT" | "CONFIG", [verb, ..])
+                if verb.eq_ignore_ascii_case(b"KILL") || verb.eq_ignore_ascii_case(b"SET") =>
+            {
+                self.store.raise_fence();
+                return None;
+            }
             ("WAITAOF", _) if host.engine.sync_policy() != SyncPolicy::Always => {}
             _ => return None,
         }

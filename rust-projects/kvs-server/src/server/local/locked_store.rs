@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::sync::MutexGuard;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use commands::clock::StoreTime;
@@ -26,9 +27,6 @@ pub(super) struct State {
     pending: RefCell<PendingChanges>,
     /// True if expiry or eviction has failed, and has removed no key since.
     has_warned: bool,
-    /// The position before the last jump of the clock. In earlier data, expired keys may exist
-    /// again.
-    clock_jump: Seq,
 }
 
 impl State {
@@ -39,16 +37,24 @@ impl State {
             effects: Effects::default(),
             pending: RefCell::default(),
             has_warned: false,
-            clock_jump: 0,
         }
+    }
+}
+
+impl Store {
+    /// Makes all later reads see the writes so far, even if they must wait for their commit.
+    pub(super) fn raise_fence(&self) {
+        let applied = self.host.engine.applied();
+        self.fence.fetch_max(applied, Ordering::AcqRel);
     }
 
     /// Returns a snapshot of the acknowledged data, if that is valid and saves a wait for the disk.
-    pub(super) fn acknowledged(&self, store: &Store) -> Option<Box<dyn Reader + Send + Sync>> {
-        let (engine, committer) = (&store.host.engine, &store.host.committer);
+    /// The caller holds the lock.
+    pub(super) fn acknowledged(&self) -> Option<Box<dyn Reader + Send + Sync>> {
+        let (engine, committer) = (&self.host.engine, &self.host.committer);
         let acknowledged = engine.acknowledged();
         let is_useful = committer.syncs() && acknowledged < engine.applied();
-        (is_useful && acknowledged >= self.clock_jump && !committer.has_failed())
+        (is_useful && acknowledged >= self.fence.load(Ordering::Acquire) && !committer.has_failed())
             .then(|| engine.acknowledged_snapshot())?
     }
 }
@@ -127,7 +133,7 @@ impl<'a> LockedStore<'a> {
     pub(super) fn ignore_pending_writes(&mut self, requests: &[Request]) {
         if requests[0].is_read_only() {
             let can_ignore = |_: &_| requests.iter().all(Request::can_ignore_pending_writes);
-            self.acknowledged = self.state.acknowledged(self.store).filter(can_ignore);
+            self.acknowledged = self.store.acknowledged().filter(can_ignore);
         }
     }
 
@@ -238,7 +244,8 @@ impl<'a> LockedStore<'a> {
             // The last write may have left an idle cache too far above its limit to restart.
             self.remove_due_keys();
             if self.state.time.follow_wall_clock() {
-                self.state.clock_jump = self.store.host.engine.applied();
+                // In earlier data, expired keys may exist again.
+                self.store.raise_fence();
             }
         }
         self.state.time.save();

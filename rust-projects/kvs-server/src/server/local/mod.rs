@@ -27,6 +27,7 @@ mod snapshot_reads;
 #[cfg(test)]
 mod tests;
 
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -70,6 +71,8 @@ pub(super) struct Store {
     state: Mutex<State>,
     /// Held by the write that is next during a write stall, so that writes go on in order.
     next_write: tokio::sync::Mutex<()>,
+    /// Reads must see all changes up to this position. See [`Store::raise_fence`].
+    fence: AtomicU64,
     /// False if the engine has no cheap snapshots, so that long reads must keep the lock.
     has_snapshots: bool,
     pool: ReaderPool,
@@ -191,6 +194,7 @@ impl Store {
             state: Mutex::new(State::new(executor, time)),
             running_scripts,
             outbox: Outbox::default(),
+            fence: AtomicU64::new(0),
             _engine_memory: opened.memory,
         };
         store.local.set_host(&store.host);

@@ -86,13 +86,13 @@ impl Store {
 
     async fn snapshot(&self, ignores_pending: bool) -> Option<Snapshot> {
         let _gate_guard = self.gate.read().await;
-        let state = self.lock_state();
+        let _state = self.lock_state();
         if self.host.committer.has_failed() {
             return None;
         }
 
         let engine = &self.host.engine;
-        let (data, position) = match ignores_pending.then(|| state.acknowledged(self)).flatten() {
+        let (data, position) = match ignores_pending.then(|| self.acknowledged()).flatten() {
             Some(data) => (data, None),
             None => (engine.latest_snapshot()?, Some(engine.applied())),
         };

@@ -65,6 +65,9 @@ pub enum Event {
     ConfirmLeadership(Client),
     /// All writes up to this number are durable.
     Persisted(WriteNumber),
+    /// The log's writes may never become durable. Clients get the replies that the other servers
+    /// have committed, so that a popped element is not lost with this server.
+    Stalled,
     /// The engine has made all entries up to this index durable, as [`Actions::flush`] requested.
     Flushed(Index),
     /// The caller has measured the disk. It should do so about ten times per second.

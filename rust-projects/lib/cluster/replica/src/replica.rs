@@ -254,6 +254,7 @@ impl Replica {
                 let trim_to = self.disks.trim_log(server, space);
                 self.maintenance.trim_to = trim_to.or(self.maintenance.trim_to);
             }
+            Event::Stalled => self.requests.answer_committed(server)?,
             Event::Flushed(index) => self.maintenance.flushed(server, index)?,
             Event::SnapshotSent { to, delivered } => server.snapshot_sent(to, delivered)?,
             Event::Loaded { to, entries } => server.drive(Input::Loaded { to, entries })?,

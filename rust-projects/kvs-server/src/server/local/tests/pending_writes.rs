@@ -185,3 +185,21 @@ fn watch_notices_a_write_that_a_read_has_ignored() {
     call(&mut client, "SET key older");
     assert_eq!(call(&mut client, "EXEC"), Reply::NullArray);
 }
+
+#[test]
+fn pending_write_does_not_appear_after_a_kill_or_a_new_setting() {
+    for command in [
+        "CLIENT KILL TYPE normal",
+        "CONFIG SET notify-keyspace-events KEA",
+    ] {
+        let server = TestServer::with_key();
+        let _writer = server.pending("SET key new\r\n");
+        let reply = call(&mut server.client(), command);
+        assert!(!matches!(reply, Reply::Error(_)), "{reply:?}");
+
+        let mut reader = server.send("GET key\r\n");
+        assert_silent(&mut reader);
+        server.disk.release_syncs();
+        assert_receives(&mut reader, NEW);
+    }
+}

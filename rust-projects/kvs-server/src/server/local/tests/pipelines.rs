@@ -254,6 +254,11 @@ fn only_large_replies_wait_while_clients_use_too_much_memory() {
     for _ in 0..20 {
         call(&mut bystander, &format!("RPUSH jobs {job}"));
     }
+    let comment = "x".repeat(30_000);
+    let code = format!("#!lua name=l\nredis.register_function('f', function() end) --{comment}");
+    let loaded = bystander.call(&[b"FUNCTION", b"LOAD", code.as_bytes()]);
+    assert_eq!(loaded.unwrap(), Reply::bulk("l"));
+    // This begins a new segment, which needs a sync. The further writes fit into it.
     call(&mut bystander, "SET key small");
 
     // These replies fill the memory for as long as their sync takes.
@@ -266,6 +271,8 @@ fn only_large_replies_wait_while_clients_use_too_much_memory() {
     assert_eq!(call(&mut bystander, "GET key"), Reply::bulk("small"));
     let _writer = server.send("INCR n\r\n");
     server.wait_until_applied(position + 1);
+    let mut lister = server.send("FUNCTION LIST WITHCODE\r\n");
+    assert_silent(&mut lister);
     assert!(server.store.host.clients.is_paused());
 
     server.disk.release_syncs();
@@ -274,4 +281,5 @@ fn only_large_replies_wait_while_clients_use_too_much_memory() {
             scope.spawn(|| assert_receives(worker, &format!("${}\r\n{job}\r\n", job.len())));
         }
     });
+    assert_receives(&mut lister, "*1\r\n");
 }

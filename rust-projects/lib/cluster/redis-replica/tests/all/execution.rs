@@ -71,6 +71,25 @@ fn requests_see_uncommitted_effects_but_clients_do_not() {
 }
 
 #[test]
+fn leader_whose_disk_stalls_answers_what_the_followers_have_committed() {
+    let mut cluster = Cluster::new(|_| {});
+    let leader = cluster.leader();
+    cluster.hold_disk(leader);
+    let [push, pop] = ["RPUSH jobs job", "LPOP jobs"].map(|words| cluster.write(leader, words));
+    (1..=3).for_each(|node| cluster.hold_disk(node));
+    let uncommitted = cluster.write(leader, "INCR n");
+
+    cluster.step(leader, Event::Stalled);
+    assert_eq!(integer_reply(&mut cluster, push), 1);
+    assert_eq!(cluster.reply(pop), Reply::bulk("job"));
+    assert!(cluster.answer(uncommitted).is_none());
+
+    (1..=3).for_each(|node| cluster.release_disk(node));
+    assert!(cluster.answer(pop).is_none());
+    assert_eq!(integer_reply(&mut cluster, uncommitted), 1);
+}
+
+#[test]
 fn slow_script_runs_once_and_does_not_delay_reads() {
     let (mut cluster, leader, follower) = with_slow_scripts();
     let script = cluster.write(follower, INCREMENT);

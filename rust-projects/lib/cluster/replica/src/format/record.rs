@@ -170,6 +170,14 @@ pub fn changes_of(entry: &Entry) -> Option<Batch> {
     }
 }
 
+/// Returns the request that a log entry answers, and its replies.
+pub(crate) fn replies_of(entry: &Entry) -> Option<(RequestId, Vec<u8>)> {
+    match Record::from_entry(entry)?.ok()?.body {
+        Body::Write(Source::Request(origin), effects) => Some((origin, effects.replies)),
+        _ => None,
+    }
+}
+
 /// An [`Op`] with references of type `B` to its keys and its value.
 #[derive(Serialize, Deserialize)]
 enum BorrowedOp<B> {

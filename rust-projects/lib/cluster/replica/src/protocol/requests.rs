@@ -16,6 +16,7 @@ use raft::{NodeId, Refused, Term, Time};
 
 use crate::event::{Answer, Client};
 use crate::execution::job::OwnRequest;
+use crate::format::record::replies_of;
 use crate::format::request::{Request, RequestId};
 use crate::message::PeerMessage;
 use crate::server::{Server, extra_time};
@@ -149,6 +150,19 @@ impl Requests {
                 Request::Execute(_) | Request::Attest(_) => answer,
             };
             pending.answer(server, answer);
+        }
+        Ok(())
+    }
+
+    /// Answers the requests that are committed, although this server cannot apply them yet.
+    pub(crate) fn answer_committed(&mut self, server: &mut Server) -> Result<(), Evidence> {
+        let entries = server.to_apply.iter().chain(server.core.unapplied());
+        for (origin, replies) in Vec::from_iter(entries.filter_map(replies_of)) {
+            // A barrier ends only when it is applied.
+            let pending = self.pending.get(&origin.sequence);
+            if pending.is_some_and(|it| matches!(it.request, Request::Execute(_))) {
+                self.applied(server, origin, Answer::Replies(replies))?;
+            }
         }
         Ok(())
     }

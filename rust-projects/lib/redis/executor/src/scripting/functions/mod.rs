@@ -25,7 +25,7 @@ use storage::Batch;
 
 use super::convert::truncated_text;
 use super::sandbox::Entry;
-use super::{Interpreter, Result, Writes, refuse, split_keys};
+use super::{Failure, Interpreter, Result, Writes, refuse, split_keys};
 use catalog::{Catalog, StoredFunction};
 use library::Library;
 
@@ -319,9 +319,9 @@ fn stats(context: &Context<'_>) -> Result<Reply> {
 fn check_reply_size(bytes: usize, context: &Context<'_>) -> Result<()> {
     let max = context.max_reply_bytes;
     if bytes > max {
-        return refuse(format!(
-            "ERR the libraries take more than {max} bytes: ask for some of them with FUNCTION LIST LIBRARYNAME"
-        ));
+        return Err(Failure::Data(commands::Error::OverBudget(format!(
+            "the libraries take more than {max} bytes: ask for some of them with FUNCTION LIST LIBRARYNAME"
+        ))));
     }
     Ok(())
 }
