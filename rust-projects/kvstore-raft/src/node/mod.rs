@@ -4,6 +4,7 @@
 mod arrivals;
 pub(crate) mod cluster_state;
 mod events;
+mod gathered;
 mod keep_alive;
 mod log_syncs;
 pub(crate) mod peers;

@@ -19,13 +19,14 @@ use raft_log::RaftLog;
 use redis_replica::{Answer, RedisReplica, Work};
 use replica::{
     Actions, AdminCommand, Client, Event, Now, OpenError, PeerMessage, Space, StateEngine,
-    StateMachineError, Stop, Successor,
+    StateMachineError, Stop,
 };
 use resp_server::StorageMetrics;
 use tokio::sync::oneshot;
 
 use super::cluster_state::{Leadership, Shared, TikvClock};
 use super::events::Observer;
+use super::gathered::Gathered;
 use super::log_syncs::{Append, LogSyncs};
 use super::peers::Peers;
 use super::request_queue::{
@@ -289,11 +290,7 @@ impl Node {
 
     /// Processes the waiting requests, up to [`MAX_BATCH`] and until [`MAX_BATCH_TIME`] has passed.
     fn take(&mut self, first: Option<NodeRequest>) -> Result<(), NodeError> {
-        let mut reads = Vec::new();
-        let mut writes = Vec::new();
-        let mut successors = Vec::new();
-        let mut proposals = Vec::new();
-
+        let mut gathered = Gathered::default();
         let mut next = first;
         let begun = Instant::now();
         for _ in 0..MAX_BATCH {
@@ -304,21 +301,15 @@ impl Node {
                 NodeRequest::Write(request, answer) => {
                     // The metrics do not count the node's own writes.
                     let proposed = answer.has_quota().then(Instant::now);
-                    match (answer.after, self.client(answer, proposed)) {
-                        (None, client) => writes.push((client, request)),
-                        (Some(after), client) => successors.push(Successor {
-                            client,
-                            request,
-                            after,
-                        }),
-                    }
+                    let after = answer.after;
+                    gathered.add_write(self.client(answer, proposed), request, after);
                 }
                 NodeRequest::AdminCommand(admin_command, answer) => {
                     let client = self.client(answer, None);
                     self.step(Event::AdminCommand(client, admin_command))?;
                 }
                 NodeRequest::Read(kind, requests, answer) => {
-                    reads.extend(self.read(kind, requests, answer)?);
+                    gathered.reads.extend(self.read(kind, requests, answer)?);
                 }
                 NodeRequest::ConfirmLeadership(answer) => {
                     let client = self.client(answer, None);
@@ -326,7 +317,7 @@ impl Node {
                 }
                 NodeRequest::Changes(changes, answer) => {
                     let client = self.client(answer, Some(Instant::now()));
-                    proposals.push((client, changes));
+                    gathered.changes.push((client, changes));
                 }
                 NodeRequest::Peer(from, message) => self.step(Event::Peer(from, message))?,
                 NodeRequest::Connected => self.peers.learn(self.replica.machine().registry()),
@@ -359,16 +350,7 @@ impl Node {
             }
         }
 
-        let events = [
-            (!reads.is_empty()).then_some(Event::Read(reads)),
-            (!writes.is_empty()).then_some(Event::Write(writes)),
-            (!successors.is_empty()).then_some(Event::WriteAfter(successors)),
-            (!proposals.is_empty()).then_some(Event::Changes(proposals)),
-        ];
-        events
-            .into_iter()
-            .flatten()
-            .try_for_each(|it| self.step(it))
+        gathered.into_events().try_for_each(|it| self.step(it))
     }
 
     /// Begins a read. Returns its client if it must ask the leader. A stale read must do so too if

@@ -64,7 +64,7 @@ struct Gathering {
 }
 
 /// A sync that has begun.
-#[derive(Debug)]
+#[derive(Debug, Clone, Copy)]
 pub(super) struct Running {
     began: Duration,
     requests: usize,
@@ -110,7 +110,7 @@ impl Schedule {
         let Some(now) = ended else {
             return;
         };
-        self.measure(&sync, now);
+        self.measure(sync, now);
 
         let waiting = self.waiting.unwrap_or(0);
         self.gathering = (!self.overlaps && self.impatient == 0).then(|| Gathering {
@@ -120,7 +120,7 @@ impl Schedule {
         });
     }
 
-    fn measure(&mut self, sync: &Running, now: Duration) {
+    fn measure(&mut self, sync: Running, now: Duration) {
         let took = now - sync.began;
         if sync.is_lone {
             self.lone_samples = SAMPLES.min(self.lone_samples + 1);

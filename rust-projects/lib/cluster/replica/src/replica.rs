@@ -9,10 +9,11 @@ use raft::{
 };
 use storage::clock::{SteadyClock, StoreTime};
 
-use crate::event::{Actions, Answer, Event, Now, Stop, Successor};
+use crate::event::{Actions, Answer, Client, Event, Now, Stop, Successor};
 use crate::execution::job::{Job, Task};
 use crate::execution::pending::replay;
 use crate::format::record::{Body, Record};
+use crate::format::request::Request;
 use crate::message::PeerMessage;
 use crate::protocol::admin::Admin;
 use crate::protocol::announce::{self, Announcement};
@@ -198,9 +199,6 @@ impl Replica {
 
     fn handle(&mut self, event: Event) -> Result<(), StateMachineError> {
         let server = &mut self.server;
-        let is_stopping = self.stopping.has_begun();
-        let turn_away = |client| (client, Answer::NoLeader);
-
         match event {
             Event::Tick => server.drive(Input::Tick)?,
             Event::Peer(from, message) => self.receive(from, message)?,
@@ -212,27 +210,14 @@ impl Replica {
                     self.requests.installed(server)?;
                 }
             }
-            Event::Write(requests) if is_stopping => {
-                let clients = requests.into_iter().map(|(client, _)| client);
-                server.actions.answers.extend(clients.map(turn_away));
-            }
-            Event::WriteAfter(successors) if is_stopping => {
-                let clients = successors.into_iter().map(|it| it.client);
-                server.actions.answers.extend(clients.map(turn_away));
-            }
-            Event::Read(clients) if is_stopping => {
-                let answers = clients.into_iter().map(turn_away);
-                server.actions.answers.extend(answers);
-            }
             Event::Write(requests) => {
-                let requests = requests.into_iter().map(|(client, it)| (client, it, None));
-                self.requests.propose_requests(server, requests);
+                self.write(requests.into_iter().map(|(client, it)| (client, it, None)));
             }
             Event::WriteAfter(successors) => {
                 let parts = |it: Successor| (it.client, it.request, Some(it.after));
-                self.requests
-                    .propose_requests(server, successors.into_iter().map(parts));
+                self.write(successors.into_iter().map(parts));
             }
+            Event::Read(clients) if self.stopping.has_begun() => self.turn_away(clients),
             Event::Read(clients) => {
                 for client in clients {
                     self.reads.wait(server, client, Question::Read);
@@ -276,6 +261,20 @@ impl Replica {
             Event::Removed => server.actions.stop = Some(Stop::Removed),
         }
         Ok(())
+    }
+
+    /// Accepts clients' requests, each with the one that it must follow.
+    fn write(&mut self, requests: impl Iterator<Item = (Client, Request, Option<Client>)>) {
+        if self.stopping.has_begun() {
+            self.turn_away(requests.map(|(client, ..)| client));
+        } else {
+            self.requests.propose_requests(&mut self.server, requests);
+        }
+    }
+
+    fn turn_away(&mut self, clients: impl IntoIterator<Item = Client>) {
+        let answers = clients.into_iter().map(|client| (client, Answer::NoLeader));
+        self.server.actions.answers.extend(answers);
     }
 
     /// Passes a hint about `peer` to [`Core::observe`].

@@ -220,7 +220,7 @@ impl Proposals {
         let pending = match self.pending.take() {
             Some(pending) if server.machine.applied().index < pending.read_up_to => pending,
             old => PendingState {
-                completed: old.map(|old| old.completed).unwrap_or_default(),
+                completed: old.map_or_default(|old| old.completed),
                 ..PendingState::read(&server.core, &server.machine)?
             },
         };
