@@ -57,6 +57,8 @@ fn overlap(order: [usize; 3], fault: Option<(usize, Fault)>) -> [bool; 3] {
         disk.fail_nth(place as u64 + 1, fault, is_sync);
     }
 
+    // A failed check would wait forever for the held threads, so check these moments afterwards.
+    let mut moments = Vec::new();
     disk.hold_syncs();
     let results = thread::scope(|scope| {
         let commits = [0, 1, 2].map(|number| {
@@ -68,10 +70,8 @@ fn overlap(order: [usize; 3], fault: Option<(usize, Fault)>) -> [bool; 3] {
         });
 
         for (place, number) in order.into_iter().enumerate() {
-            check_power_cuts(&disk, engine.acknowledged());
-            // No batch is acknowledged while its own sync or an earlier one is running.
-            let oldest = *order[place..].iter().min().unwrap();
-            assert!(engine.acknowledged() <= Seq::from(EARLIER) + oldest as Seq);
+            let oldest_running = *order[place..].iter().min().unwrap();
+            moments.push((engine.acknowledged(), disk.fork(), oldest_running));
 
             let operations = disk.operations();
             disk.release_sync(number);
@@ -80,6 +80,11 @@ fn overlap(order: [usize; 3], fault: Option<(usize, Fault)>) -> [bool; 3] {
         commits.map(|commit| commit.join().unwrap())
     });
     disk.release_syncs();
+
+    for (acknowledged, disk, oldest_running) in moments {
+        assert!(acknowledged <= Seq::from(EARLIER) + oldest_running as Seq);
+        check_power_cuts(&disk, acknowledged);
+    }
 
     for position in results.iter().flatten() {
         assert!(engine.acknowledged() >= *position);
