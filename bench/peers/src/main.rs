@@ -29,6 +29,7 @@ mod server;
 mod settings;
 #[cfg(feature = "tikv")]
 mod shared_store;
+mod slow_disk;
 mod stores;
 mod svg;
 #[cfg(feature = "tikv")]
@@ -108,6 +109,12 @@ struct Arguments {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Target {
+    /// Durable loads if each sync takes 4 ms, as on a network volume, compared with Valkey
+    SlowDisk,
+    /// The same on a disk whose syncs do not overlap
+    SerialDisk,
+    /// One client on ext4 with a journal, compared with Valkey; needs root
+    Journal,
     /// The storage engine, compared with sled, redb and fjall
     Engine,
     /// SETs and GETs per second, compared with Valkey
@@ -159,6 +166,7 @@ impl Target {
     /// does not matter.
     fn allows_debug_build(self) -> bool {
         match self {
+            Self::SlowDisk | Self::SerialDisk | Self::Journal => true,
             Self::Rates | Self::LargeData | Self::Queue | Self::Backlog => true,
             #[cfg(feature = "zk")]
             Self::Zk | Self::ZkSetup | Self::Wallet => true,
@@ -223,6 +231,7 @@ fn prepare(arguments: &Arguments, targets: &[Target]) -> Result<Bench> {
         #[cfg(feature = "zk")]
         program: arguments.program.clone(),
         archive: arguments.archive.clone(),
+        slow_syncs: None,
         dir,
     })
 }
@@ -259,6 +268,10 @@ fn measure(target: Target, bench: &Bench, arguments: &Arguments) -> Result<Secti
     let section = &mut results;
 
     match target {
+        Target::SlowDisk | Target::SerialDisk => {
+            slow_disk::section(bench, target == Target::SerialDisk, section)
+        }
+        Target::Journal => slow_disk::journal(bench, section),
         Target::Engine => engine::section(bench, section),
         Target::Rates => server::rates::set_and_get(bench, section),
         Target::Commands => server::commands::section(bench, section),

@@ -1,4 +1,4 @@
-// The client of the comparisons `queue` and `backlog`: node queue.cjs add|process PORT JOBS BYTES
+// The client of the comparisons with BullMQ: node queue.cjs add|process PORT JOBS BYTES [AT_ONCE]
 // It prints the seconds that the work took.
 const { randomBytes } = require("node:crypto");
 const { Queue, Worker } = require("bullmq");
@@ -9,7 +9,7 @@ const RUNNING_AT_ONCE = 20;
 const KEPT_COMPLETED = 1000;
 
 const action = process.argv[2];
-const [port, jobs, bytes] = process.argv.slice(3).map(Number);
+const [port, jobs, bytes, atOnce] = process.argv.slice(3).map(Number);
 const connection = { host: "127.0.0.1", port };
 const queue = new Queue("jobs", { connection, defaultJobOptions: { removeOnComplete: KEPT_COMPLETED } });
 
@@ -24,7 +24,7 @@ async function addAll(size, send) {
 
 function processAll() {
   return new Promise((resolve, reject) => {
-    const worker = new Worker("jobs", async () => {}, { connection, concurrency: RUNNING_AT_ONCE });
+    const worker = new Worker("jobs", async () => {}, { connection, concurrency: atOnce ?? RUNNING_AT_ONCE });
     let completed = 0;
     worker.on("error", reject);
     worker.on("failed", (_, error) => reject(error));
@@ -39,7 +39,7 @@ async function main() {
   if (action === "add") {
     await addAll(ADDED_IN_BULK, (part) => queue.addBulk(part.map((data) => ({ name: "job", data }))));
   } else {
-    await addAll(ADDED_AT_ONCE, (part) => Promise.all(part.map((data) => queue.add("job", data))));
+    await addAll(atOnce ?? ADDED_AT_ONCE, (part) => Promise.all(part.map((data) => queue.add("job", data))));
     await processAll();
   }
 

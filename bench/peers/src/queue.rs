@@ -66,7 +66,7 @@ pub(crate) fn backlog(bench: &Bench, section: &mut Section) -> Result<()> {
 
     compare(section, &[Program::Valkey], |program| {
         let server = Server::start(bench, program, SyncPolicy::Always, BACKLOG_CACHE_MIB)?;
-        run_client("add", server.port, jobs, BACKLOG_JOB_BYTES)?;
+        run_client("add", server.port, &[jobs, BACKLOG_JOB_BYTES])?;
         server.connect()?.expect("LLEN bull:jobs:wait", jobs)?;
         server.wait_until_idle()?;
 
@@ -78,14 +78,19 @@ pub(crate) fn backlog(bench: &Bench, section: &mut Section) -> Result<()> {
 }
 
 /// Starts three nodes, and passes them to `measure` with the port of their leader.
-fn with_cluster<T>(
+pub(crate) fn with_cluster<T>(
     bench: &Bench,
     kvs_node: &Path,
     measure: impl FnOnce(&Cluster, u16) -> Result<T>,
 ) -> Result<T> {
     let runtime = Runtime::new().map_err(cannot("start tokio"))?;
     let dir = bench.temporary()?;
-    let cluster = runtime.block_on(Cluster::start(Side::Kvs, kvs_node, dir.path()))?;
+    let cluster = runtime.block_on(Cluster::start_with(
+        Side::Kvs,
+        kvs_node,
+        dir.path(),
+        |command| bench.prepare(command),
+    ))?;
     let leader = runtime.block_on(cluster.leader())?;
 
     let measured = measure(&cluster, cluster.port(leader))?;
@@ -140,7 +145,7 @@ fn process_jobs(
     processor_seconds: impl Fn() -> Result<f64>,
 ) -> Result<Figures> {
     let before = processor_seconds()?;
-    let seconds = run_client("process", port, jobs, JOB_BYTES)?;
+    let seconds = run_client("process", port, &[jobs, JOB_BYTES])?;
     let processor_s = processor_seconds()? - before;
 
     Ok(figures([
@@ -149,14 +154,21 @@ fn process_jobs(
     ]))
 }
 
-/// Runs `queue.cjs`. Returns the seconds that it has worked, without the start of Node.js.
-fn run_client(action: &str, port: u16, jobs: usize, job_bytes: usize) -> Result<f64> {
+/// Adds and then processes `jobs` jobs, this number `at_once`. Returns the seconds that it takes.
+pub(crate) fn process_at_once(port: u16, jobs: usize, at_once: usize) -> Result<f64> {
+    run_client("process", port, &[jobs, JOB_BYTES, at_once])
+}
+
+/// Runs `queue.cjs` with further `arguments`. Returns the seconds that it has worked, without the
+/// start of Node.js.
+fn run_client(action: &str, port: u16, arguments: &[usize]) -> Result<f64> {
     let script = test_support::root().join("bench/peers/src/queue.cjs");
     let output = Command::new("node")
         .env("NODE_PATH", packages()?)
         .arg(script)
         .arg(action)
-        .args([port.into(), jobs, job_bytes].map(|number| number.to_string()))
+        .arg(port.to_string())
+        .args(arguments.iter().map(usize::to_string))
         .stderr(Stdio::inherit())
         .output()
         .map_err(cannot("run node"))?;

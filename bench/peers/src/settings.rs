@@ -1,8 +1,10 @@
 //! The settings that all measurements share.
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use tempfile::TempDir;
+use test_support::SlowSyncs;
 
 use crate::data::Scale;
 use crate::error::{Result, cannot};
@@ -11,7 +13,7 @@ use crate::machine::Machine;
 use crate::report::Section;
 
 /// The settings of all measurements.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Bench {
     pub(crate) scale: Scale,
     pub(crate) quick: bool,
@@ -23,6 +25,8 @@ pub(crate) struct Bench {
     /// The directory with the programs of a release archive.
     pub(crate) archive: Option<PathBuf>,
     pub(crate) dir: PathBuf,
+    /// The delay of the servers' syncs.
+    pub(crate) slow_syncs: Option<SlowSyncs>,
 }
 
 impl Bench {
@@ -43,6 +47,13 @@ impl Bench {
             runs: self.runs,
             scale: self.scale,
             ..Section::default()
+        }
+    }
+
+    /// Applies the settings to the `command` of a server.
+    pub(crate) fn prepare(&self, command: &mut Command) {
+        if let Some(slow_syncs) = &self.slow_syncs {
+            slow_syncs.attach(command);
         }
     }
 

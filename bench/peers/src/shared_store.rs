@@ -46,7 +46,7 @@ pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
             Side::Kvs,
             &kvs_node,
             dir.path(),
-            &options,
+            |command| _ = command.args(&options),
         ))?;
 
         let (mut server, port) = cluster.start_shared_store()?;

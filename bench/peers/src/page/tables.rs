@@ -51,7 +51,9 @@ const fn headline(
 }
 
 #[rustfmt::skip]
-pub(super) const HEADLINES: [Headline; 15] = [
+pub(super) const HEADLINES: [Headline; 17] = [
+    headline("Durable SET throughput, slow disk", "slow-disk", "busy_set_per_s", [KVS, VALKEY]),
+    headline("Durable BullMQ throughput, slow disk", "slow-disk", "jobs_5_per_s", [KVS, VALKEY]),
     headline("Durable SET throughput", "rates", "always_p1_set_per_s", [KVS, VALKEY]),
     headline("Pipelined GET throughput", "rates", "interval_p16_get_per_s", [KVS, VALKEY]),
     headline("CPU time per ZINCRBY", "commands", "zincrby_s", [KVS, VALKEY]),
@@ -85,7 +87,44 @@ const JOB_ROWS: &[Row] = &[
     row("CPU time per job", "job_processor_s"),
 ];
 
-pub(super) const TABLES: [Table; 18] = [
+const SLOW_DISK_ROWS: &[Row] = &[
+    row("GET beside writers, latency", "get_s"),
+    row("SET, one client, latency", "one_set_s"),
+    row("SET, 50 occasional clients, latency", "occasional_set_s"),
+    row("SET, 20 busy clients", "busy_set_per_s"),
+    row("BullMQ, 5 jobs at once", "jobs_5_per_s"),
+    row("BullMQ, 20 jobs at once", "jobs_20_per_s"),
+    row("from LPUSH until BRPOP returns", "hand_over_s"),
+];
+
+pub(super) const TABLES: [Table; 21] = [
+    Table {
+        name: "slow-disk",
+        section: "slow-disk",
+        heading: "syncs that overlap",
+        ours: &[KVS, NODES],
+        rows: SLOW_DISK_ROWS,
+        ..BESIDE_VALKEY
+    },
+    Table {
+        name: "serial-disk",
+        section: "serial-disk",
+        heading: "one sync at a time",
+        ours: &[KVS, NODES],
+        rows: SLOW_DISK_ROWS,
+        ..BESIDE_VALKEY
+    },
+    Table {
+        name: "journal",
+        section: "journal",
+        heading: "ext4 with a journal",
+        rows: &[
+            row("flushes for each SET", "set_flushes"),
+            row("SET, one client", "set_per_s"),
+            row("BullMQ, one job at a time", "jobs_per_s"),
+        ],
+        ..BESIDE_VALKEY
+    },
     Table {
         name: "rates",
         section: "rates",

@@ -106,15 +106,15 @@ pub(crate) struct Cluster {
 impl Cluster {
     /// Starts a new cluster with its data in `dir`, and waits until all nodes are ready.
     pub(crate) async fn start(side: Side, kvs_node: &Path, dir: &Path) -> Result<Self> {
-        Self::start_with(side, kvs_node, dir, &[]).await
+        Self::start_with(side, kvs_node, dir, |_| {}).await
     }
 
-    /// Works like [`Self::start`], and passes further `options` to each node.
+    /// Works like [`Self::start`], and lets `prepare` change the command of each node.
     pub(crate) async fn start_with(
         side: Side,
         kvs_node: &Path,
         dir: &Path,
-        options: &[String],
+        prepare: impl Fn(&mut Command),
     ) -> Result<Self> {
         let addrs: Vec<_> = free_addrs(NODES)
             .into_iter()
@@ -123,7 +123,7 @@ impl Cluster {
         let mut nodes = Vec::new();
         for id in 1..=NODES {
             let mut command = side.command(kvs_node, dir, id, &addrs)?;
-            command.args(options);
+            prepare(&mut command);
             nodes.push(Process::start(command)?);
         }
 

@@ -70,12 +70,18 @@ impl Connection {
         }
     }
 
+    /// Sends `command`, and leaves its reply to [`Self::receive`].
+    pub(crate) fn send_now(&mut self, command: &str) -> Result<()> {
+        self.send(command)?;
+        Ok(self.0.flush()?)
+    }
+
     fn send(&mut self, command: &str) -> Result<()> {
         let words = Vec::from_iter(command.split(' ').map(str::as_bytes));
         Ok(self.0.send(&words)?)
     }
 
-    fn receive(&mut self) -> Result<Reply> {
+    pub(crate) fn receive(&mut self) -> Result<Reply> {
         match self.0.receive()? {
             Reply::Error(reason) => Err(format!("the server refused a command: {reason}").into()),
             reply => Ok(reply),

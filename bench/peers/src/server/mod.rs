@@ -177,6 +177,7 @@ impl Server {
             ),
         };
         command.args(options.split(' ')).arg(dir.path());
+        bench.prepare(&mut command);
 
         quiet_disk();
         let process = start(command, port)?;
