@@ -2,7 +2,7 @@
 //!
 //! A write that arrives during a sync would wait for its end, and then for a whole further one. So
 //! the threads start the next sync while earlier ones are running, if the disk gains from that. The
-//! [`schedule`] decides.
+//! module `schedule` decides.
 
 mod schedule;
 

@@ -12,6 +12,7 @@ use raft::{
 use storage::Batch;
 use storage::clock::StoreTime;
 
+use crate::client::Client;
 use crate::execution::job::JobResult;
 use crate::format::member::Member;
 use crate::format::region::Epoch;
@@ -30,9 +31,6 @@ pub struct Now {
     /// Wall clock in milliseconds since 1970. It may be wrong, and may jump.
     pub wall_ms: u64,
 }
-
-/// Id of a client's request, chosen by the caller. Ids are never reused.
-pub type Client = u64;
 
 /// An event that the caller passes to [`crate::Replica::step`].
 #[derive(Debug)]

@@ -59,6 +59,7 @@
 //!
 //! The crates `redis-replica` and `raft-sim` test whole clusters, with Redis commands.
 
+mod client;
 mod event;
 mod execution;
 mod format;
@@ -71,9 +72,9 @@ mod server;
 mod settings;
 mod state;
 
+pub use client::Client;
 pub use event::{
-    Actions, AdminCommand, Answer, Changes, Client, ConfirmedLeader, Event, Now, Space, Stop,
-    Successor,
+    Actions, AdminCommand, Answer, Changes, ConfirmedLeader, Event, Now, Space, Stop, Successor,
 };
 pub use execution::job::{Application, Failure, Job, JobResult, Transaction};
 pub use format::attest::{ATTESTATION_IS_OFF, AttestRequest, Attestation, MAX_ATTESTED_BYTES};

@@ -9,7 +9,8 @@ use raft::{
 };
 use storage::clock::{SteadyClock, StoreTime};
 
-use crate::event::{Actions, Answer, Client, Event, Now, Stop, Successor};
+use crate::client::Client;
+use crate::event::{Actions, Answer, Event, Now, Stop, Successor};
 use crate::execution::job::{Job, Task};
 use crate::execution::pending::replay;
 use crate::format::record::{Body, Record};

@@ -10,7 +10,8 @@ use raft::{
 use storage::clock::{SteadyClock, StoreTime};
 use storage::{Error, Limits, WriteStall};
 
-use crate::event::{Actions, Answer, Client, Now, Space};
+use crate::client::Client;
+use crate::event::{Actions, Answer, Now, Space};
 use crate::execution::alarm::DiskAlarm;
 use crate::format::record::{Body, Record};
 use crate::format::stream::StreamError;

@@ -7,7 +7,7 @@ use storage::{Overlay, Reader};
 
 use super::alarm::DiskAlarm;
 use super::pending::PendingState;
-use crate::event::Client;
+use crate::client::Client;
 use crate::format::record::{Body, Effects, Record, Source};
 use crate::format::request::{Request, RequestId};
 use crate::state::sessions::WINDOW;

@@ -18,7 +18,7 @@ use std::collections::VecDeque;
 use raft::{Core, Index};
 use storage::{Batch, Overlay, PendingChanges};
 
-use crate::event::Client;
+use crate::client::Client;
 use crate::format::record::{Body, Record, Source};
 use crate::state::apply_state::ApplyState;
 use crate::state::error::{StateMachineError, malformed};

@@ -7,7 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use raft::{Index, Input, LogId, NodeId, PeerProgress, Refused, Time};
 
-use crate::event::{AdminCommand, Answer, Client};
+use crate::client::Client;
+use crate::event::{AdminCommand, Answer};
 use crate::format::member::Member;
 use crate::format::record::Body;
 use crate::server::Server;

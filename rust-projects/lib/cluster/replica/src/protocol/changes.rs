@@ -26,7 +26,8 @@ use std::collections::BTreeMap;
 
 use raft::{Index, LogId, Refused, Term};
 
-use crate::event::{Answer, Changes, Client};
+use crate::client::Client;
+use crate::event::{Answer, Changes};
 use crate::format::record::{Body, Effects, Source};
 use crate::server::Server;
 use crate::state::error::StateMachineError;

@@ -13,7 +13,8 @@ use std::sync::Arc;
 
 use raft::{Index, Input, ReadState, Refused, Term, Time};
 
-use crate::event::{Answer, Client, ConfirmedLeader};
+use crate::client::Client;
+use crate::event::{Answer, ConfirmedLeader};
 use crate::format::request::RequestId;
 use crate::message::PeerMessage;
 use crate::server::Server;

@@ -14,7 +14,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use raft::{NodeId, Refused, Term, Time};
 
-use crate::event::{Answer, Client};
+use crate::client::Client;
+use crate::event::Answer;
 use crate::execution::job::OwnRequest;
 use crate::format::record::replies_of;
 use crate::format::request::{Request, RequestId};
