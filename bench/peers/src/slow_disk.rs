@@ -162,7 +162,8 @@ fn latencies(bench: &Bench, port: u16, clients: &Clients) -> Result<Vec<f64>> {
 
 /// Returns the seconds from an LPUSH until a waiting worker has the job.
 fn hand_over(port: u16) -> Result<f64> {
-    let (mut producer, mut worker) = (Connection::open(port)?, Connection::open(port)?);
+    let mut producer = Connection::open(port)?;
+    let mut worker = Connection::open(port)?;
     worker.send_now("BRPOP queue 0")?;
     // Let the worker block, and the disk become idle.
     thread::sleep(5 * SYNC_TIME);

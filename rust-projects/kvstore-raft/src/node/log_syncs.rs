@@ -43,7 +43,9 @@ pub(super) struct Append {
 impl LogSyncs {
     pub(super) fn start(inbox: &NodeHandle) -> std::io::Result<Self> {
         let shared = Arc::<Mutex<Shared>>::default();
-        let (for_threads, inbox) = (Arc::clone(&shared), inbox.clone());
+        let for_threads = Arc::clone(&shared);
+        let inbox = inbox.clone();
+
         Ok(Self {
             threads: SyncThreads::start("log-sync", move || sync(&for_threads, &inbox))?,
             shared,

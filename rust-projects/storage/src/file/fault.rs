@@ -8,9 +8,10 @@
 //!
 //! # What it guarantees
 //!
-//! [`FaultFs::crash`] preserves only what [`super`] promises: bytes after [`File::sync_data`]
-//! began and succeeded, and names after [`FileSystem::sync_dir`] returned. The seed decides which
-//! parts of all other changes survive. The same operations and the same seed give the same result.
+//! [`FaultFs::crash`] preserves only what [`super`] promises: bytes written before a successful
+//! [`File::sync_data`] began, and names after [`FileSystem::sync_dir`] returned. The seed decides
+//! which parts of all other changes survive. The same operations and the same seed give the same
+//! result.
 //!
 //! # Limits
 //!

@@ -53,7 +53,8 @@ impl SyncThreads {
         };
 
         for _ in 0..MAX_SYNCS {
-            let (shared, sync) = (Arc::clone(&started.shared), sync.clone());
+            let shared = Arc::clone(&started.shared);
+            let sync = sync.clone();
             let thread = thread::Builder::new().name(name.to_owned());
             let thread = thread.spawn(move || shared.run(sync))?;
             started.threads.lock().push(thread);

@@ -108,7 +108,7 @@ pub(crate) struct Task {
     pub(crate) own: Option<OwnRequest>,
 }
 
-/// What the leader knows about a request of its own client.
+/// A request from a client that is connected to the leader.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct OwnRequest {
     pub(crate) client: Client,
