@@ -19,7 +19,7 @@ impl Digest {
 
     /// Returns the digest of the concatenated pieces.
     #[must_use]
-    pub fn of_pieces<'a>(pieces: impl IntoIterator<Item = &'a [u8]>) -> Self {
+    pub fn of_pieces(pieces: impl IntoIterator<Item: AsRef<[u8]>>) -> Self {
         let mut hasher = Sha256::new();
         for piece in pieces {
             hasher.update(piece);

@@ -1,6 +1,7 @@
 //! Groth16 keys, and the checks that they must pass before they are used.
 
 pub(crate) mod check;
+pub(crate) mod product;
 pub(crate) mod stream;
 
 use ark_bn254::{Bn254, Fr, G1Affine, G2Affine};

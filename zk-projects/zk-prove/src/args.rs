@@ -5,11 +5,12 @@ pub(crate) mod keys;
 pub(crate) mod snarkjs;
 
 use std::path::PathBuf;
+use std::sync::OnceLock;
 
 use clap::{Parser, Subcommand, ValueEnum};
 use proof::solidity;
 
-use crate::applications::{self, Entry};
+use crate::applications;
 use crate::source;
 
 const EXAMPLES: &str = "Examples:
@@ -23,7 +24,7 @@ Keys, notes and passwords are read from files or prompts, never from arguments. 
 /// zk-SNARKs, from a circuit to a verifier contract (Groth16 over BN254)
 #[derive(Debug, Parser)]
 #[command(name = "zk-prove", version, after_help = EXAMPLES, arg_required_else_help = true)]
-#[command(help_template = help_template(), mut_subcommands = share_examples)]
+#[command(help_template = help_template(), mut_subcommands = if_chosen)]
 pub(crate) struct Arguments {
     #[command(subcommand)]
     pub(crate) command: Command,
@@ -33,16 +34,43 @@ pub(crate) struct Arguments {
     pub(crate) json: bool,
 }
 
+/// The command that the first argument names, or `--version`. Building and visiting the options of
+/// all commands would take as long as a small proof.
+static CHOSEN: OnceLock<String> = OnceLock::new();
+
+/// Returns false if the arguments name another command than `name`.
+pub(crate) fn may_be_chosen(name: &str) -> bool {
+    CHOSEN.get().is_none_or(|chosen| chosen == name)
+}
+
 /// Parses the arguments of this process, or exits.
 pub(crate) fn parse() -> Arguments {
     let program = std::env::args_os().take(1);
     let rest = snarkjs::normalize(std::env::args_os().skip(1).collect());
+    let first = rest.iter().find(|argument| *argument != "--json");
+    if let Some(first) = first.and_then(|first| first.to_str())
+        && (first == "--version" || Command::has_subcommand(first))
+    {
+        CHOSEN.get_or_init(|| first.to_owned());
+    }
     command_line::parse_from(program.chain(rest).collect())
+}
+
+/// Completes a command that may be chosen, and empties any other.
+fn if_chosen(command: clap::Command) -> clap::Command {
+    match command.get_name() {
+        name if may_be_chosen(name) => share_examples(command),
+        name => clap::Command::new(name.to_owned()),
+    }
 }
 
 /// Returns the layout of the main help page. clap itself has only one heading for all commands.
 fn help_template() -> String {
-    let first_application = applications::APPLICATIONS.first().map(Entry::name);
+    if CHOSEN.get().is_some() {
+        return String::new();
+    }
+
+    let first_application = applications::APPLICATIONS.first().map(|entry| entry.name);
     let mut page = "{about}\n\n{usage-heading} {usage}\n".to_owned();
 
     let all = Command::augment_subcommands(clap::Command::default());
@@ -54,7 +82,7 @@ fn help_template() -> String {
         let about = command.get_about().unwrap_or_default();
         page += match name {
             "demo" => "\nStart here:\n",
-            _ if Some(name) == first_application.as_deref() => {
+            _ if Some(name) == first_application => {
                 "\nApplications, on the built-in chain or an Ethereum node:\n"
             }
             "setup" => {

@@ -32,6 +32,8 @@ mod demo;
 mod error;
 mod external;
 mod formats;
+#[cfg(target_os = "linux")]
+mod huge_pages;
 mod output;
 mod paths;
 mod progress;
@@ -61,6 +63,11 @@ fn main() -> ExitCode {
     // Check this first, because errors and help pages repeat these values.
     if values.any(|value| contains_secret(&value.to_string_lossy())) {
         command_line::print_to_stderr(format_args!("zk-prove: {PASTED_SECRET}"));
+        return ExitCode::from(MISUSE);
+    }
+
+    if let Err(error) = bn254::backend::Backend::requested() {
+        command_line::print_to_stderr(format_args!("zk-prove: {error}"));
         return ExitCode::from(MISUSE);
     }
 

@@ -6,31 +6,36 @@
 //! point is checked to be on its curve, on all cores. [`crate::key`] checks that the key is sound,
 //! and that its points of G2 are in the subgroup.
 
+mod coefficients;
+
 use std::io::{self, Write};
 use std::ops::Range;
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use ark_bn254::{Fq, Fr, G1Affine, G2Affine};
 use ark_ff::One;
-use blake2::{Blake2b256, Digest as _};
 use rand_chacha::rand_core::CryptoRngCore;
 use rayon::prelude::*;
 
 use crate::digest::Digest;
-use crate::key::check::{self, PublicRows};
-use crate::key::stream::{KeyStream, Pieces, multiply};
+use crate::key::check;
+use crate::key::stream::{KeyStream, Pieces};
 use crate::key::{
-    Ceremony, Coefficient, Contribution, KeyError, MAX_DOMAIN_LOG2, MatrixName, ProvingKey,
-    ReadError, VerifyingKey,
+    Ceremony, Contribution, KeyError, MAX_DOMAIN_LOG2, ProvingKey, ReadError, VerifyingKey,
 };
 use crate::r1cs::{Matrix, R1cs, evaluate};
 use crate::verify::Verifier;
-use bn254::curve::{NUMBER_BYTES, Point, read_doubled_montgomery, write_doubled_montgomery};
+use bn254::curve::Point;
+use bn254::fft::Rows;
 use bn254::field::Arithmetic;
 use bn254::msm::PIECE;
+use coefficients::Matrices;
 use ptau::binary::{Cursor, FormatError, List, Sections, Writer};
 use ptau::ceremony::secret;
-use ptau::elements::{read_modulus, read_point, write_modulus, write_point_section};
+use ptau::elements::{
+    read_modulus, read_point, read_point_list, write_modulus, write_point_section,
+};
 use ptau::source::{HASH_BYTES, read_hash, read_source, write_source};
 
 const MAGIC: &str = "zkey";
@@ -57,8 +62,6 @@ const FRESH_SECTIONS: [u32; 10] = [1, 2, 4, 3, 9, 8, 5, 6, 7, 10];
 /// The order in which snarkjs writes the sections of a key with contributions.
 const CONTRIBUTED_SECTIONS: [u32; 10] = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10];
 
-/// Size of a coefficient in bytes: matrix, constraint, wire, value.
-const COEFFICIENT_BYTES: usize = 3 * 4 + NUMBER_BYTES;
 /// Size in bytes of a contribution without its optional parameters (a name, a beacon's value).
 const EMPTY_CONTRIBUTION_BYTES: usize = 3 * G1Affine::BYTES + G2Affine::BYTES + HASH_BYTES + 2 * 4;
 
@@ -90,6 +93,9 @@ pub struct KeyFile<'a> {
     /// The digest of B in G2 at its first reading. A mapped file can change, so each later reading
     /// is compared with it. Otherwise points could be used that the subgroup check has not seen.
     b_g2_digest: OnceLock<Digest>,
+    are_secrets_checked: AtomicBool,
+    /// The result of [`Self::prepare`].
+    verifier: OnceLock<Verifier>,
 }
 
 /// A property in which a key differs from the circuit that the prover expects.
@@ -130,11 +136,11 @@ impl<'a> KeyFile<'a> {
             b_g2: points(B_G2, wires, G2Affine::BYTES)?,
             l_g1: points(L, wires - inputs, G1Affine::BYTES)?,
             h_g1: points(H, header.domain_size as usize, G1Affine::BYTES)?,
-            coefficients: coefficient_list(sections.section(COEFFICIENTS)?)?,
+            coefficients: coefficients::list(sections.section(COEFFICIENTS)?)?,
         };
 
         let ceremony = read_ceremony(sections.section(CEREMONY)?)?;
-        header.verifying.ic = ic.read(read_point)?;
+        header.verifying.ic = read_point_list(&ic)?;
 
         Ok(Self {
             header,
@@ -142,6 +148,8 @@ impl<'a> KeyFile<'a> {
             lists,
             release: &|_| {},
             b_g2_digest: OnceLock::new(),
+            are_secrets_checked: AtomicBool::new(false),
+            verifier: OnceLock::new(),
         })
     }
 
@@ -176,7 +184,7 @@ impl<'a> KeyFile<'a> {
     ///
     /// [`ReadError`] if the matrix A does not end with the rows of the public inputs.
     pub fn constraints(&self) -> Result<usize, ReadError> {
-        Ok(self.split_coefficients()?.public_rows.first as usize)
+        Ok(self.matrices()?.constraints())
     }
 
     /// Compares the key's sizes and its matrices A and B with a circuit. A prover that knows its
@@ -231,9 +239,9 @@ impl<'a> KeyFile<'a> {
         let powers = std::iter::successors(Some(Fr::one()), |power| Some(power.times(&x)));
         let powers: Vec<Fr> = powers.take(r1cs.wires as usize).collect();
 
-        let [a, b] = multiply(self.coefficients()?, self.header.domain_size, &powers)?;
+        let Rows { a, b, scale } = self.matrices()?.multiply(&powers, self.release)?;
         Ok((0..r1cs.constraints()).into_par_iter().find_first(|row| {
-            let value = |matrix: &Matrix| Some(evaluate(matrix.row(*row), &powers));
+            let value = |matrix: &Matrix| Some(evaluate(matrix.row(*row), &powers).times(&scale));
             value(&r1cs.a) != a.get(*row).copied() || value(&r1cs.b) != b.get(*row).copied()
         }))
     }
@@ -244,23 +252,22 @@ impl<'a> KeyFile<'a> {
     ///
     /// [`FormatError`] with the offset of the error.
     pub fn load(self) -> Result<ProvingKey, FormatError> {
-        let b_g2 = self.lists.b_g2.read(read_point)?;
+        let b_g2 = read_point_list(&self.lists.b_g2)?;
         if self.b_g2_digest.get().is_some() {
             let mut hasher = b_g2_hasher();
             hash_points(&mut hasher, &b_g2);
-            self.check_unchanged(hasher)?;
+            self.check_unchanged(&hasher)?;
         }
 
         let header = self.header;
         let lists = self.lists;
-        let coefficient = |cursor: &mut Cursor<'_>| header.read_coefficient(cursor);
         Ok(ProvingKey {
-            coefficients: lists.coefficients.read(coefficient)?,
-            a_g1: lists.a_g1.read(read_point)?,
-            b_g1: lists.b_g1.read(read_point)?,
+            coefficients: coefficients::read(&lists.coefficients, &header)?,
+            a_g1: read_point_list(&lists.a_g1)?,
+            b_g1: read_point_list(&lists.b_g1)?,
             b_g2,
-            l_g1: lists.l_g1.read(read_point)?,
-            h_g1: lists.h_g1.read(read_point)?,
+            l_g1: read_point_list(&lists.l_g1)?,
+            h_g1: read_point_list(&lists.h_g1)?,
             verifying: header.verifying,
             beta_g1: header.beta_g1,
             delta_g1: header.delta_g1,
@@ -270,18 +277,55 @@ impl<'a> KeyFile<'a> {
         })
     }
 
-    /// Returns the `BLAKE2b` digest of the points that [`Self::check_subgroup`] checks, for a cache
-    /// of its result.
+    /// Returns the BLAKE3 digest of all that [`Self::check_secrets`] and [`Self::check_subgroup`]
+    /// read, for a cache of their result.
     #[must_use]
-    pub fn subgroup_digest(&self) -> Digest {
-        *self.b_g2_digest.get_or_init(|| {
+    pub fn checks_digest(&self) -> Digest {
+        let b_g2 = self.b_g2_digest.get_or_init(|| {
             let mut hasher = b_g2_hasher();
             for piece in self.lists.b_g2.chunks(self.piece_len()) {
                 hasher.update(piece.bytes());
                 (self.release)(piece.range());
             }
             Digest(hasher.finalize().into())
-        })
+        });
+
+        let Header { verifying, .. } = &self.header;
+        let last = self.ceremony.contributions.last();
+        let last_delta = last.map_or_else(G1Affine::default, |last| last.delta_after);
+        let mut bytes = b_g2.0.to_vec();
+        for point in [verifying.beta_g2, verifying.gamma_g2, verifying.delta_g2] {
+            point.write_montgomery(&mut bytes);
+        }
+        let g1 = [
+            verifying.alpha_g1,
+            self.header.beta_g1,
+            self.header.delta_g1,
+            last_delta,
+        ];
+        for point in g1.iter().chain(&verifying.ic) {
+            point.write_montgomery(&mut bytes);
+        }
+        Digest(blake3::derive_key("keyproof: secrets and subgroup", &bytes))
+    }
+
+    /// Makes those checks of [`ProvingKey::check`] that need no long list. They take four pairings.
+    ///
+    /// # Errors
+    ///
+    /// [`KeyError`] if the key must not be used.
+    pub fn check_secrets(&self) -> Result<(), KeyError> {
+        if !self.are_secrets_checked.load(Ordering::Relaxed) {
+            self.header.check(&self.ceremony)?;
+            self.assume_secrets_checked();
+        }
+        Ok(())
+    }
+
+    /// Skips [`Self::check_secrets`] from now on. Use this function only if a key with the same
+    /// [`Self::checks_digest`] has passed that check.
+    pub fn assume_secrets_checked(&self) {
+        self.are_secrets_checked.store(true, Ordering::Relaxed);
     }
 
     /// Makes the check of [`ProvingKey::check_subgroup`].
@@ -296,30 +340,50 @@ impl<'a> KeyFile<'a> {
         Ok(())
     }
 
-    /// Makes the checks of [`ProvingKey::check`]: those of the short sections at once, and those of
-    /// each long list while it is read.
+    /// Does the work of a proof that needs no witness, and returns the key's verifier: checks the
+    /// short sections, and the points of B in G1. A proof hardly ever uses these, but the witness
+    /// must not decide whether a key is refused.
+    ///
+    /// Only the first call takes time. Call it while the witness is computed.
+    ///
+    /// # Errors
+    ///
+    /// [`ReadError`] if the key must not be used.
+    pub fn prepare(&self) -> Result<&Verifier, ReadError> {
+        if let Some(verifier) = self.verifier.get() {
+            return Ok(verifier);
+        }
+        self.check_secrets()?;
+        let mut b_g1 = self.pieces::<G1Affine>(&self.lists.b_g1);
+        let (verifier, b_g1) = rayon::join(
+            || Verifier::from_checked(self.header.verifying.clone()),
+            || b_g1.try_for_each(|points| points.map(drop)),
+        );
+        b_g1?;
+        Ok(self.verifier.get_or_init(|| verifier))
+    }
+
+    /// Returns the long lists, which are checked while they are read. Together with
+    /// [`Self::prepare`], these are the checks of [`ProvingKey::check`].
     pub(crate) fn stream(&self) -> Result<KeyStream<'_>, ReadError> {
         let Self { header, lists, .. } = self;
-        let verifying = &header.verifying;
-        check::secrets(verifying, header.beta_g1, header.delta_g1, &self.ceremony)?;
-
+        let matrices = self.matrices()?;
         Ok(KeyStream {
-            verifying,
+            verifying: self.prepare()?.key(),
             beta_g1: header.beta_g1,
             delta_g1: header.delta_g1,
-            domain_size: header.domain_size,
-            coefficients: self.coefficients()?,
-            a_g1: self.pieces(&lists.a_g1, read_point),
-            b_g1: self.pieces(&lists.b_g1, read_point),
+            multiply: Box::new(move |wires| matrices.multiply(wires, self.release)),
+            a_g1: self.pieces(&lists.a_g1),
+            b_g1: self.pieces(&lists.b_g1),
             b_g2: self.b_g2(),
-            l_g1: self.pieces(&lists.l_g1, read_point),
-            h_g1: self.pieces(&lists.h_g1, read_point),
+            l_g1: self.pieces(&lists.l_g1),
+            h_g1: self.pieces(&lists.h_g1),
         })
     }
 
     /// Returns the pieces of B in G2. They end with an error if they differ from the first reading.
     fn b_g2(&self) -> Pieces<'_, G2Affine> {
-        let mut pieces = self.pieces(&self.lists.b_g2, read_point);
+        let mut pieces = self.pieces(&self.lists.b_g2);
         // The hasher is taken after the last piece, so the digests are compared only once.
         let mut hasher = Some(b_g2_hasher());
         Box::new(std::iter::from_fn(move || match pieces.next() {
@@ -328,7 +392,7 @@ impl<'a> KeyFile<'a> {
                 Some(Ok(points))
             }
             None => {
-                let checked = self.check_unchanged(hasher.take()?);
+                let checked = self.check_unchanged(&hasher.take()?);
                 checked.err().map(|error| Err(error.into()))
             }
             error => error,
@@ -336,7 +400,7 @@ impl<'a> KeyFile<'a> {
     }
 
     /// Stores the digest of the first reading of B in G2, and compares later readings with it.
-    fn check_unchanged(&self, hasher: Blake2b256) -> Result<(), FormatError> {
+    fn check_unchanged(&self, hasher: &blake3::Hasher) -> Result<(), FormatError> {
         let digest = Digest(hasher.finalize().into());
         if *self.b_g2_digest.get_or_init(|| digest) == digest {
             return Ok(());
@@ -348,31 +412,20 @@ impl<'a> KeyFile<'a> {
         })
     }
 
-    fn split_coefficients(&self) -> Result<SplitCoefficients<'a>, ReadError> {
-        SplitCoefficients::new(self.lists.coefficients.clone(), &self.header)
-    }
-
-    fn coefficients(&self) -> Result<Pieces<'_, Coefficient>, ReadError> {
-        let split = self.split_coefficients()?;
-        let read = |cursor: &mut Cursor<'_>| self.header.read_coefficient(cursor);
-        let of_circuit = self.pieces(&split.of_circuit, read);
-        Ok(split.join(of_circuit))
+    fn matrices(&self) -> Result<Matrices<'_>, ReadError> {
+        Matrices::new(self.lists.coefficients.clone(), &self.header)
     }
 
     /// Returns the number of elements in each piece of a list. Shorter pieces save memory, and cost
     /// no time as long as they have several points for each bucket of the MSM.
     fn piece_len(&self) -> usize {
-        (self.header.domain_size as usize / 4).clamp(PIECE / 4, PIECE)
+        (self.header.domain_size as usize / 2).clamp(PIECE / 8, PIECE)
     }
 
     /// Reads a list piece by piece, and releases the bytes of each piece once it is decoded.
-    fn pieces<'s, T: Clone + Default + Send>(
-        &'s self,
-        list: &List<'a>,
-        read: impl Fn(&mut Cursor<'_>) -> Result<T, FormatError> + Send + Sync + 's,
-    ) -> Pieces<'s, T> {
+    fn pieces<P: Point>(&self, list: &List<'a>) -> Pieces<'_, P> {
         Box::new(list.chunks(self.piece_len()).map(move |piece| {
-            let items = piece.read(&read)?;
+            let items = read_point_list(&piece)?;
             (self.release)(piece.range());
             Ok(items.into())
         }))
@@ -399,7 +452,7 @@ impl KeySummary {
 
         let inputs = header.public as usize + 1;
         let ic = List::new(sections.section(IC)?, inputs, G1Affine::BYTES, "points")?;
-        header.verifying.ic = ic.read(read_point)?;
+        header.verifying.ic = read_point_list(&ic)?;
 
         Ok(Self { header, ceremony })
     }
@@ -423,43 +476,30 @@ impl KeySummary {
     ///
     /// [`KeyError`] if the key must not be used.
     pub fn check(&self) -> Result<Verifier, KeyError> {
-        let Self { header, ceremony } = self;
-        check::secrets(&header.verifying, header.beta_g1, header.delta_g1, ceremony)?;
-        Ok(Verifier::from_checked(header.verifying.clone()))
+        self.header.check(&self.ceremony)?;
+        Ok(Verifier::from_checked(self.header.verifying.clone()))
     }
 
-    /// Decodes and checks the content of the key's section with the matrices, piece by piece.
-    pub(crate) fn coefficients<'a>(
-        &'a self,
-        section: &'a [u8],
-    ) -> Result<Pieces<'a, Coefficient>, ReadError> {
-        let list = coefficient_list(Cursor::new(MAGIC, section, 0))?;
-        let split = SplitCoefficients::new(list, &self.header)?;
-
-        let of_circuit = split.of_circuit.chunks(PIECE).map(|piece| {
-            let terms = piece.read(|cursor| self.header.read_coefficient(cursor))?;
-            Ok(terms.into())
-        });
-        Ok(split.join(Box::new(of_circuit)))
+    /// Multiplies the matrices in `section`, the content of a key's section, by the wires.
+    pub(crate) fn multiply(&self, section: &[u8], wires: &[Fr]) -> Result<Rows, ReadError> {
+        let list = coefficients::list(Cursor::new(MAGIC, section, 0))?;
+        Matrices::new(list, &self.header)?.multiply(wires, &|_| {})
     }
 }
 
-fn coefficient_list(mut section: Cursor<'_>) -> Result<List<'_>, FormatError> {
-    let count = section.u32()? as usize;
-    List::new(section, count, COEFFICIENT_BYTES, "coefficients")
-}
-
-/// Each proof hashes this list twice. SHA-256 would be much slower on a CPU without SHA extensions.
-fn b_g2_hasher() -> Blake2b256 {
-    Blake2b256::new_with_prefix("keyproof: B in G2\0")
+fn b_g2_hasher() -> blake3::Hasher {
+    blake3::Hasher::new_derive_key("keyproof: B in G2")
 }
 
 /// Hashes the bytes that the points have in a file.
-fn hash_points(hasher: &mut Blake2b256, points: &[G2Affine]) {
-    let mut bytes = Vec::with_capacity(G2Affine::BYTES);
-    for point in points {
+fn hash_points(hasher: &mut blake3::Hasher, points: &[G2Affine]) {
+    // BLAKE3 fills its vectors from 16 KiB on.
+    let mut bytes = Vec::new();
+    for points in points.chunks(1 << 9) {
         bytes.clear();
-        point.write_montgomery(&mut bytes);
+        for point in points {
+            point.write_montgomery(&mut bytes);
+        }
         hasher.update(&bytes);
     }
 }
@@ -472,41 +512,6 @@ struct Lists<'a> {
     b_g2: List<'a>,
     l_g1: List<'a>,
     h_g1: List<'a>,
-}
-
-/// The coefficients of a key, split by their origin.
-struct SplitCoefficients<'a> {
-    of_circuit: List<'a>,
-    /// The coefficients that the setup added for the constant 1 and the public inputs.
-    added: Vec<Coefficient>,
-    /// The rows of `added`.
-    public_rows: PublicRows,
-}
-
-impl<'a> SplitCoefficients<'a> {
-    fn new(mut list: List<'a>, header: &Header) -> Result<Self, ReadError> {
-        let public = header.public as usize;
-        let of_circuit = list.take(list.count().saturating_sub(public + 1));
-        let added = list.read(|cursor| header.read_coefficient(cursor))?;
-        let public_rows = PublicRows::new(&added, public).map_err(KeyError::Shape)?;
-        Ok(Self {
-            of_circuit,
-            added,
-            public_rows,
-        })
-    }
-
-    /// Checks that the decoded coefficients of the circuit are in earlier rows than the added ones,
-    /// and appends those.
-    fn join(self, of_circuit: Pieces<'_, Coefficient>) -> Pieces<'_, Coefficient> {
-        let public_rows = self.public_rows;
-        let checked = of_circuit.map(move |terms| {
-            let terms = terms?;
-            public_rows.check_before(&terms).map_err(KeyError::Shape)?;
-            Ok(terms)
-        });
-        Box::new(checked.chain([Ok(self.added.into())]))
-    }
 }
 
 fn read_protocol(mut cursor: Cursor<'_>) -> Result<(), FormatError> {
@@ -528,6 +533,12 @@ pub(crate) struct Header {
     wires: u32,
     public: u32,
     domain_size: u32,
+}
+
+impl Header {
+    fn check(&self, ceremony: &Ceremony) -> Result<(), KeyError> {
+        check::secrets(&self.verifying, self.beta_g1, self.delta_g1, ceremony)
+    }
 }
 
 fn read_header(mut cursor: Cursor<'_>) -> Result<Header, FormatError> {
@@ -580,43 +591,6 @@ fn read_header(mut cursor: Cursor<'_>) -> Result<Header, FormatError> {
     })
 }
 
-impl Header {
-    fn read_coefficient(&self, cursor: &mut Cursor<'_>) -> Result<Coefficient, FormatError> {
-        let at = cursor.offset();
-        let matrix = cursor.u32()?;
-        let constraint = cursor.u32()?;
-        let wire = cursor.u32()?;
-        let value = read_doubled_montgomery(cursor.take(NUMBER_BYTES)?);
-
-        let matrix = match matrix {
-            0 => MatrixName::A,
-            1 => MatrixName::B,
-            _ => {
-                let problem = format!("there is no matrix {matrix}, only 0 (A) and 1 (B)");
-                return Err(cursor.error_at(at, problem));
-            }
-        };
-        if constraint >= self.domain_size {
-            let size = self.domain_size;
-            let problem = format!("constraint {constraint} is beyond the domain's size {size}");
-            return Err(cursor.error_at(at, problem));
-        }
-        if wire >= self.wires {
-            let wires = self.wires;
-            let problem = format!("there is no wire {wire}: the circuit has only {wires} wires");
-            return Err(cursor.error_at(at, problem));
-        }
-
-        let value = value.map_err(|error| cursor.error_at(at, error.to_string()))?;
-        Ok(Coefficient {
-            matrix,
-            constraint,
-            wire,
-            value,
-        })
-    }
-}
-
 fn read_ceremony(mut cursor: Cursor<'_>) -> Result<Ceremony, FormatError> {
     let circuit_hash = read_hash(&mut cursor)?;
     let count = cursor.u32()? as usize;
@@ -665,7 +639,7 @@ pub fn write(key: &ProvingKey, out: &mut dyn Write) -> io::Result<()> {
             PROTOCOL => writer.section(number, &GROTH16.to_le_bytes())?,
             HEADER => writer.section(number, &header(key))?,
             IC => write_point_section(&mut writer, number, &key.verifying.ic)?,
-            COEFFICIENTS => write_coefficients(&mut writer, &key.coefficients)?,
+            COEFFICIENTS => coefficients::write(&mut writer, &key.coefficients)?,
             A => write_point_section(&mut writer, number, &key.a_g1)?,
             B_G1 => write_point_section(&mut writer, number, &key.b_g1)?,
             B_G2 => write_point_section(&mut writer, number, &key.b_g2)?,
@@ -695,38 +669,6 @@ fn header(key: &ProvingKey) -> Vec<u8> {
     key.delta_g1.write_montgomery(&mut out);
     key.verifying.delta_g2.write_montgomery(&mut out);
     out
-}
-
-/// Number of coefficients encoded at a time.
-const CHUNK: usize = 1 << 12;
-
-fn write_coefficients(
-    writer: &mut Writer<impl Write>,
-    coefficients: &[Coefficient],
-) -> io::Result<()> {
-    let count = u32::try_from(coefficients.len()).expect("fewer than 2^32 coefficients");
-    let section = writer.begin(
-        COEFFICIENTS,
-        4 + (coefficients.len() * COEFFICIENT_BYTES) as u64,
-    )?;
-    section.write_all(&count.to_le_bytes())?;
-
-    let mut bytes = Vec::new();
-    for chunk in coefficients.chunks(CHUNK) {
-        bytes.clear();
-        for coefficient in chunk {
-            let matrix: u32 = match coefficient.matrix {
-                MatrixName::A => 0,
-                MatrixName::B => 1,
-            };
-            for number in [matrix, coefficient.constraint, coefficient.wire] {
-                bytes.extend(number.to_le_bytes());
-            }
-            write_doubled_montgomery(coefficient.value, &mut bytes);
-        }
-        section.write_all(&bytes)?;
-    }
-    Ok(())
 }
 
 fn ceremony(ceremony: &Ceremony) -> io::Result<Vec<u8>> {

@@ -269,7 +269,10 @@ impl ProvingKey {
 
         let start = self.coefficients.len().saturating_sub(public + 1);
         let (of_circuit, added) = self.coefficients.split_at(start);
-        PublicRows::new(added, public)?.check_before(of_circuit)
+        let public_rows = PublicRows::new(added, public)?;
+        of_circuit
+            .iter()
+            .try_for_each(|term| public_rows.check_before(term))
     }
 }
 
@@ -282,10 +285,14 @@ pub(crate) fn secrets(
 ) -> Result<(), KeyError> {
     verifying.check()?;
 
-    if !have_same_secret(beta_g1, verifying.beta_g2) {
+    let (is_same_beta, is_same_delta) = rayon::join(
+        || have_same_secret(beta_g1, verifying.beta_g2),
+        || have_same_secret(delta_g1, verifying.delta_g2),
+    );
+    if !is_same_beta {
         return Err(KeyError::Differs(Element::Beta));
     }
-    if !have_same_secret(delta_g1, verifying.delta_g2) {
+    if !is_same_delta {
         return Err(KeyError::Differs(Element::Delta));
     }
 
@@ -332,9 +339,10 @@ impl PublicRows {
         }
     }
 
-    /// Checks that other coefficients are in earlier rows.
-    pub(crate) fn check_before(&self, others: &[Coefficient]) -> Result<(), ShapeError> {
-        if others.iter().all(|term| term.constraint < self.first) {
+    /// Checks that another coefficient is in an earlier row.
+    #[inline]
+    pub(crate) fn check_before(&self, other: &Coefficient) -> Result<(), ShapeError> {
+        if other.constraint < self.first {
             Ok(())
         } else {
             Err(ShapeError::PublicRows)

@@ -21,15 +21,14 @@
 //! because on the domain C is the product of A and B.
 //!
 //! Each list of the key is needed only once, and in order. So [`prove_from_file`] holds only a
-//! piece of each list. Its memory is the witness, three values and a root of unity for each point
+//! piece of each list. Its memory is the witness, up to five values for each point
 //! of the domain, and buffers whose size does not depend on the circuit.
 //!
 //! The prover verifies each proof before it returns the proof. For a witness that does not satisfy
 //! the circuit it returns an error. If the constraints are given, the error names the first
 //! constraint that is not satisfied. r and s come from the caller's cryptographic source:
 //! with a guessable source the proof would still verify, but reveal the witness. Copies of the
-//! witness are wiped from memory, except the lists in which the multi-scalar multiplication sorts
-//! the key's points by the witness' digits.
+//! witness, its digits, and the lists of points that these select are wiped from the heap.
 //!
 //! The prover does not run in constant time: the duration depends on the witness (zeros are
 //! skipped). Do not prove where an attacker can measure the time precisely.
@@ -37,26 +36,25 @@
 //! [BKSV20]: https://eprint.iacr.org/2020/811
 //! [Groth16]: https://eprint.iacr.org/2016/260
 
-mod arithmetic;
 mod arkworks;
 pub mod split;
 
 use ark_bn254::{Fr, G1Affine, G1Projective, G2Affine, G2Projective};
 use ark_ec::CurveGroup;
+use ark_ec::scalar_mul::glv::GLVConfig;
 use ark_ec::short_weierstrass::{Affine, Projective};
 use ark_ff::{One, Zero};
 use rand_chacha::rand_core::CryptoRngCore;
-use zeroize::Zeroizing;
 
 use crate::files::zkey::KeyFile;
-use crate::key::stream::{KeyStream, Pieces, multiply};
-use crate::key::{Coefficient, KeyError, ProvingKey, ReadError};
+use crate::key::stream::{KeyStream, Pieces};
+use crate::key::{KeyError, ProvingKey, ReadError};
 use crate::r1cs::R1cs;
 use crate::verify::{Proof, Verifier, VerifyError};
-use arithmetic::CosetDomain;
 pub use arkworks::ArkworksKey;
-use bn254::field::Arithmetic;
-use bn254::msm::{Curve, Sum, long_scalars};
+use bn254::msm::{Sum, Windows};
+use bn254::scalar::Scalar;
+use bn254::{Curve, Wiped};
 use ptau::ceremony::secret;
 
 /// Reasons why proving fails.
@@ -239,10 +237,9 @@ pub fn prove_from_file(
     wires: &[Fr],
     random: &mut dyn CryptoRngCore,
 ) -> Result<Proof, ProveError> {
-    let key = file.stream()?;
-    let verifier = Verifier::from_checked(key.verifying.clone());
-    let compute = |r: &Fr, s: &Fr| assemble(key, wires, r, s);
-    checked_proof(&verifier, file.wires(), wires, random, compute)
+    let verifier = file.prepare()?;
+    let compute = |r: &Fr, s: &Fr| assemble(file.stream()?, wires, r, s);
+    checked_proof(verifier, file.wires(), wires, random, compute)
 }
 
 /// Checks the shape of the witness, calls `compute` with r and s, and verifies its proof.
@@ -274,33 +271,40 @@ fn checked_proof(
 /// core, the others use the remaining cores.
 fn assemble(key: KeyStream<'_>, wires: &[Fr], r: &Fr, s: &Fr) -> Result<Proof, ReadError> {
     let verifying = key.verifying;
+    let scalars = Scalar::from_elements(wires);
+    let windows = Windows::for_scalars(&[&scalars]);
 
     // A0, B0 and C0 are the A, B and C of Prove in Groth16, section 3.2, for r = s = 0. The paper
     // writes a_i for the wires, x for tau, and u_i, v_i, w_i for the QAP polynomials.
     //
     // A0 = alpha + sum of a_i u_i(x). Also returns B0 in G1 if `blind` needs it.
     let compute_a0 = || -> Result<(G1Projective, G1Projective), ReadError> {
-        let a0 = msm(key.a_g1, wires)? + verifying.alpha_g1;
+        let a0 = msm(key.a_g1, &scalars, &windows)? + verifying.alpha_g1;
         if a0.is_zero() {
-            return Ok((a0, msm(key.b_g1, wires)? + key.beta_g1));
-        }
-
-        // Check the unused list too: otherwise the witness would decide whether a key is refused.
-        for points in key.b_g1 {
-            points?;
+            return Ok((a0, msm(key.b_g1, &scalars, &windows)? + key.beta_g1));
         }
         Ok((a0, G1Projective::zero()))
     };
 
     // B0 = beta + sum of a_i v_i(x), in G2 so that the verifier can pair it with A.
-    let compute_b0 = || msm(key.b_g2, wires).map(|sum| sum + verifying.beta_g2);
+    let compute_b0 = || msm(key.b_g2, &scalars, &windows).map(|sum| sum + verifying.beta_g2);
 
     // C0 = (sum of a_i (beta u_i(x) + alpha v_i(x) + w_i(x)) + h(x) t(x)) / delta, over the private
     // wires only. The verifier adds the public wires' terms, which binds the proof to its inputs.
     let compute_c0 = || {
-        let quotient = quotient(key.coefficients, key.domain_size, wires)?;
-        let private = &wires[verifying.num_public() + 1..];
-        unblinded_c(key.h_g1, quotient, key.l_g1, private)
+        // The rows of the matrices times the wires are the values of A(X) and B(X) on the domain.
+        // For a valid witness, their products are the values of C(X).
+        let rows = (key.multiply)(wires)?;
+
+        // A(X) B(X) - C(X) is the paper's h(X) t(X). Its degree is at most 2n - 2, so its n zeros
+        // on the domain do not determine it. FFTs give its n values on the coset.
+        //
+        // There is no division by the vanishing polynomial t(X): the proof needs only
+        // h(tau) t(tau) / delta, which the key's H points interpolate from these values. An invalid
+        // witness goes unnoticed here, but its C(X) differs from the one that the key's L and IC
+        // points yield, so the proof fails verification.
+        let private = &scalars[verifying.num_public() + 1..];
+        unblinded_c(key.h_g1, rows.quotient(), key.l_g1, private)
     };
 
     let ((b0, a0), c0) = rayon::join(|| rayon::join(compute_b0, compute_a0), compute_c0);
@@ -336,9 +340,10 @@ impl Unblinded {
         // Zero knowledge: A0, B0 and C0 are deterministic, so anyone with the proving key could
         // test a guessed witness against them. The blinded proof still verifies: r cancels in
         // e(A, B) = e(A0, B0) e(s A0, delta), and adding s A0 to C supplies the second factor.
+        let times = ark_bn254::g2::Config::glv_mul_projective;
         Proof {
             a: (self.a * (Fr::one() / r)).into_affine(),
-            b: ((self.b_g2 + delta_g2 * s) * r).into_affine(),
+            b: times(self.b_g2 + times(delta_g2.into(), *s), *r).into_affine(),
             c: (self.c + self.a * s).into_affine(),
         }
     }
@@ -348,11 +353,11 @@ impl Unblinded {
 /// computes both sums.
 fn unblinded_c(
     h_g1: Pieces<'_, G1Affine>,
-    quotient: Zeroizing<Vec<Fr>>,
+    quotient: Wiped<Scalar>,
     l_g1: Pieces<'_, G1Affine>,
-    private: &[Fr],
+    private: &[Scalar],
 ) -> Result<G1Projective, ReadError> {
-    let mut sum = Sum::new(quotient.len() + long_scalars(private));
+    let mut sum = Curve::sum(Windows::for_scalars(&[&quotient, private]));
     add_products(&mut sum, h_g1, &quotient)?;
     drop(quotient);
     add_products(&mut sum, l_g1, private)?;
@@ -361,9 +366,10 @@ fn unblinded_c(
 
 fn msm<P: Curve>(
     points: Pieces<'_, Affine<P>>,
-    scalars: &[Fr],
+    scalars: &[Scalar],
+    windows: &Windows,
 ) -> Result<Projective<P>, ReadError> {
-    let mut sum = Sum::new(long_scalars(scalars));
+    let mut sum = P::sum(windows.clone());
     add_products(&mut sum, points, scalars)?;
     Ok(sum.finish())
 }
@@ -371,7 +377,7 @@ fn msm<P: Curve>(
 fn add_products<P: Curve>(
     sum: &mut Sum<P>,
     pieces: Pieces<'_, Affine<P>>,
-    mut scalars: &[Fr],
+    mut scalars: &[Scalar],
 ) -> Result<(), ReadError> {
     for points in pieces {
         let points = points?;
@@ -380,35 +386,4 @@ fn add_products<P: Curve>(
         scalars = rest;
     }
     Ok(())
-}
-
-/// Returns the values of A(X) B(X) - C(X) on a coset of the domain.
-fn quotient(
-    coefficients: Pieces<'_, Coefficient>,
-    domain_size: u32,
-    wires: &[Fr],
-) -> Result<Zeroizing<Vec<Fr>>, ReadError> {
-    // The rows of the matrices times the wires are the values of A(X) and B(X) on the domain. For a
-    // valid witness, their products are the values of C(X).
-    let [mut a, mut b] = multiply(coefficients, domain_size, wires)?;
-    let mut c: Zeroizing<Vec<Fr>> =
-        Zeroizing::new(a.iter().zip(b.iter()).map(|(a, b)| a.times(b)).collect());
-
-    // A(X) B(X) - C(X) is the paper's h(X) t(X). Its degree is at most 2n - 2, so its n zeros on
-    // the domain do not determine it. An inverse FFT and a coset FFT of A, B and C give n more
-    // values.
-    let coset = CosetDomain::for_domain(domain_size);
-    rayon::join(
-        || coset.extend(&mut a),
-        || rayon::join(|| coset.extend(&mut b), || coset.extend(&mut c)),
-    );
-
-    // There is no division by the vanishing polynomial t(X): the proof needs only
-    // h(tau) t(tau) / delta, which the key's H points interpolate from these values. An invalid
-    // witness goes unnoticed here, but its C(X) differs from the one that the key's L and IC points
-    // yield, so the proof fails verification.
-    for ((a, b), c) in a.iter_mut().zip(b.iter()).zip(c.iter()) {
-        *a = a.times(b).minus(c);
-    }
-    Ok(a)
 }

@@ -17,11 +17,12 @@ use ark_bn254::Fr;
 use ark_ec::CurveGroup;
 use ark_ec::short_weierstrass::{Affine, Projective};
 use ark_ff::Zero;
-use bn254::curve::{NUMBER_BYTES, Point, read_plain, write_plain};
-use bn254::msm::{Curve, msm};
+use bn254::Curve;
+use bn254::curve::{NUMBER_BYTES, Point, read_plain};
+use bn254::msm::msm;
 use ptau::binary::{Cursor, FormatError, List};
 use ptau::ceremony::secret;
-use ptau::elements::read_point;
+use ptau::elements::read_point_list;
 use rand_chacha::rand_core::CryptoRngCore;
 use zeroize::Zeroizing;
 
@@ -51,11 +52,11 @@ pub struct Sums<'a> {
 /// of its public inputs.
 pub fn quotient(key: &KeySummary, coefficients: &[u8], wires: &[u8]) -> Result<Vec<u8>, ReadError> {
     let wires = read_scalars(wires, key.wires() as usize)?;
-    let values = super::quotient(key.coefficients(coefficients)?, key.domain_size(), &wires)?;
+    let values = key.multiply(coefficients, &wires)?.quotient();
 
     let mut bytes = Vec::with_capacity(values.len() * NUMBER_BYTES);
     for value in values.iter() {
-        write_plain(*value, &mut bytes);
+        bytes.extend(value.to_integer().0.map(u64::to_le_bytes).as_flattened());
     }
     Ok(bytes)
 }
@@ -128,7 +129,12 @@ pub fn read_scalars(bytes: &[u8], count: usize) -> Result<Zeroizing<Vec<Fr>>, Fo
 
 fn read_points<P: Point>(bytes: &[u8]) -> Result<Vec<P>, FormatError> {
     let count = bytes.len() / P::BYTES;
-    List::new(Cursor::new("zkey", bytes, 0), count, P::BYTES, "points")?.read(read_point)
+    read_point_list(&List::new(
+        Cursor::new("zkey", bytes, 0),
+        count,
+        P::BYTES,
+        "points",
+    )?)
 }
 
 fn total<P: Curve>(sums: &[u8]) -> Result<Projective<P>, ReadError>

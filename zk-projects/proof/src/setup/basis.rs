@@ -4,12 +4,14 @@
 use ark_bn254::Fr;
 use ark_ec::short_weierstrass::{Affine, Projective};
 use ark_ec::{AffineRepr, CurveGroup};
-use ark_ff::{One, Zero};
+use ark_ff::Zero;
+use rayon::prelude::*;
 use zeroize::{Zeroize, Zeroizing};
 
+use bn254::Curve;
 use bn254::field::Arithmetic;
-use bn254::msm::{msm, multiples};
-use bn254::multiply::{Factor, Split, products};
+use bn254::msm::msm;
+use bn254::multiply::Factor;
 
 /// The Lagrange points and powers from which an initial key is computed, for a domain of size n.
 #[derive(Zeroize)]
@@ -37,51 +39,48 @@ pub(crate) struct Basis<E1, E2> {
 /// A point of type `P`, or its discrete logarithm: a value that can be multiplied by coefficients
 /// and summed.
 pub(crate) trait Element<P>: Copy + Send + Sync {
-    /// The sum before its conversion to a point.
-    type Sum: Send;
-
-    /// Returns the sum of the elements times their coefficients.
-    fn sum(terms: impl Iterator<Item = (Fr, Self)>) -> Self::Sum;
-
-    /// Converts sums to points.
-    fn points(sums: Vec<Self::Sum>) -> Vec<P>;
+    /// Returns `count` points. Each is the sum of `coefficient * element` over the terms for its
+    /// index.
+    fn sums<I: Iterator<Item = (Fr, Self)>>(
+        count: usize,
+        terms: impl Fn(usize) -> I + Sync,
+    ) -> Vec<P>;
 }
 
 /// Smallest number of terms for which a multi-scalar multiplication is faster than single products.
 const MIN_MSM_TERMS: usize = 64;
+/// Number of sums whose products are computed together.
+const SUMS_AT_ONCE: usize = 1 << 11;
 
-impl<C: Split> Element<Self> for Affine<C> {
-    type Sum = Projective<C>;
+impl<C: Curve> Element<Self> for Affine<C> {
+    fn sums<I: Iterator<Item = (Fr, Self)>>(
+        count: usize,
+        terms: impl Fn(usize) -> I + Sync,
+    ) -> Vec<Self> {
+        let some_sums = |indices: Vec<usize>| {
+            // Each sum begins as an MSM of all its terms, or as zero with a number of products.
+            let mut pairs = Vec::new();
+            let begin = |index| {
+                let (scalars, points): (Vec<Fr>, Vec<Self>) = terms(index).unzip();
+                if points.len() >= MIN_MSM_TERMS {
+                    return (msm(&points, &scalars), 0);
+                }
+                pairs.extend(
+                    scalars
+                        .iter()
+                        .map(|scalar| Factor::new::<C>(*scalar))
+                        .zip(points),
+                );
+                (Projective::zero(), scalars.len())
+            };
+            let sums = Vec::from_iter(indices.into_iter().map(begin));
 
-    fn sum(terms: impl Iterator<Item = (Fr, Self)>) -> Projective<C> {
-        let minus_one = -Fr::one();
-        let mut sum = Projective::<C>::zero();
-        let mut bases = Vec::new();
-        let mut scalars = Vec::new();
-        for (coefficient, point) in terms {
-            if coefficient.is_one() {
-                sum += point;
-            } else if coefficient == minus_one {
-                sum -= point;
-            } else {
-                bases.push(point);
-                scalars.push(coefficient);
-            }
-        }
-
-        if bases.len() < MIN_MSM_TERMS {
-            let factors = scalars.into_iter().map(Factor::new::<C>);
-            let pairs: Vec<_> = factors.zip(bases).collect();
-            products(&pairs)
-                .into_iter()
-                .fold(sum, |sum, product| sum + product)
-        } else {
-            sum + msm(&bases, &scalars)
-        }
-    }
-
-    fn points(sums: Vec<Projective<C>>) -> Vec<Self> {
-        Projective::normalize_batch(&sums)
+            let mut products = C::products(&pairs).into_iter();
+            let finish = |(sum, count)| products.by_ref().take(count).fold(sum, |a, b| a + b);
+            Projective::normalize_batch(&Vec::from_iter(sums.into_iter().map(finish)))
+        };
+        let parts = (0..count).into_par_iter().chunks(SUMS_AT_ONCE);
+        parts.flat_map_iter(some_sums).collect()
     }
 }
 
@@ -90,15 +89,17 @@ impl<C: Split> Element<Self> for Affine<C> {
 #[derive(Clone, Copy, Zeroize)]
 pub(crate) struct DiscreteLog(pub(crate) Fr);
 
-impl<C: Split> Element<Affine<C>> for DiscreteLog {
-    type Sum = Fr;
-
-    fn sum(terms: impl Iterator<Item = (Fr, Self)>) -> Fr {
-        let products = terms.map(|(coefficient, Self(log))| coefficient.times(&log));
-        products.fold(Fr::zero(), |sum, product| sum.plus(&product))
-    }
-
-    fn points(sums: Vec<Fr>) -> Vec<Affine<C>> {
-        multiples(Affine::generator(), &Zeroizing::new(sums))
+impl<C: Curve> Element<Affine<C>> for DiscreteLog {
+    fn sums<I: Iterator<Item = (Fr, Self)>>(
+        count: usize,
+        terms: impl Fn(usize) -> I + Sync,
+    ) -> Vec<Affine<C>> {
+        let sum = |index| {
+            let products = terms(index).map(|(coefficient, Self(log))| coefficient.times(&log));
+            products.fold(Fr::zero(), |sum, product| sum.plus(&product))
+        };
+        let sums: Zeroizing<Vec<Fr>> =
+            Zeroizing::new((0..count).into_par_iter().map(sum).collect());
+        C::multiples(Affine::generator(), &sums)
     }
 }

@@ -194,7 +194,7 @@ where
     // K_i = beta u_i(tau) + alpha v_i(tau) + w_i(tau), from Setup in Groth16, section 3.2. Only
     // private wires are divided by delta: given K_i / delta for a public wire, a prover could
     // adjust C to make a proof verify for another value of that input.
-    let k_g1: Vec<G1Affine> = sums(wires, |wire| {
+    let k_g1: Vec<G1Affine> = E1::sums(wires, |wire| {
         let factor = if wire < inputs {
             Fr::one()
         } else {
@@ -223,11 +223,11 @@ where
         wires: r1cs.wires,
         domain_size: u32::try_from(domain).expect("at most 2^27"),
         coefficients: coefficients(r1cs),
-        a_g1: sums(wires, |wire| a.column(wire, &basis.tau_g1)),
-        b_g1: sums(wires, |wire| b.column(wire, &basis.tau_g1)),
-        b_g2: sums(wires, |wire| b.column(wire, &basis.tau_g2)),
+        a_g1: E1::sums(wires, |wire| a.column(wire, &basis.tau_g1)),
+        b_g1: E1::sums(wires, |wire| b.column(wire, &basis.tau_g1)),
+        b_g2: E2::sums(wires, |wire| b.column(wire, &basis.tau_g2)),
         l_g1: l_g1.to_vec(),
-        h_g1: sums(domain, |row| once((basis.inverse_delta, basis.odd_g1[row]))),
+        h_g1: E1::sums(domain, |row| once((basis.inverse_delta, basis.odd_g1[row]))),
         ceremony: Ceremony {
             circuit_hash: [0; 64],
             contributions: Vec::new(),
@@ -240,19 +240,7 @@ where
 }
 
 fn points_of<P, E: Element<P>>(elements: &[E]) -> Vec<P> {
-    let sums = elements
-        .iter()
-        .map(|element| E::sum(once((Fr::one(), *element))));
-    E::points(sums.collect())
-}
-
-/// Returns `count` points. Each is the sum of `coefficient * element` over the terms for its index.
-fn sums<P, E: Element<P>, I: Iterator<Item = (Fr, E)>>(
-    count: usize,
-    terms: impl Fn(usize) -> I + Sync,
-) -> Vec<P> {
-    let sums = (0..count).into_par_iter().map(|index| E::sum(terms(index)));
-    E::points(sums.collect())
+    E::sums(elements.len(), |index| once((Fr::one(), elements[index])))
 }
 
 /// The columns of a matrix: the row and coefficient of each entry.

@@ -36,7 +36,7 @@ use rand_chacha::rand_core::CryptoRngCore;
 use zeroize::Zeroizing;
 
 use crate::key::{Contribution, ProvingKey};
-use bn254::multiply::multiply;
+use bn254::multiply::{Factor, multiply};
 use ptau::ceremony::{
     CeremonyError, Progress, absorb, beacon_secrets, beacon_source, checked_name, secret,
 };
@@ -91,6 +91,7 @@ pub fn contribution_hash(contribution: &Contribution) -> [u8; 64] {
 
 fn apply(key: &mut ProvingKey, secret: &Fr, g1_s: G1Affine, source: Source) -> [u8; 64] {
     let inverse = Zeroizing::new(secret.inverse().expect("the secret is not zero"));
+    let inverse = Zeroizing::new(Factor::new::<ark_bn254::g1::Config>(*inverse));
     key.l_g1 = multiply(&key.l_g1, |_| *inverse);
     key.h_g1 = multiply(&key.h_g1, |_| *inverse);
     record(key, secret, g1_s, source)

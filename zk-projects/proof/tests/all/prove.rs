@@ -62,7 +62,7 @@ fn key_in_a_file_gives_the_same_proof_as_in_memory() {
 #[test]
 fn invalid_point_in_a_later_piece_is_found() {
     let (mut key, wires) = long_key();
-    let digest = |key: &ProvingKey| KeyFile::parse(&bytes_of(key)).unwrap().subgroup_digest();
+    let digest = |key: &ProvingKey| KeyFile::parse(&bytes_of(key)).unwrap().checks_digest();
     let valid = digest(&key);
     key.b_g2[PIECE + 3] = outside_of_subgroup();
     assert_ne!(digest(&key), valid);

@@ -10,6 +10,7 @@ use ark_std::rand::rngs::OsRng;
 use circom::Limits;
 use proof::files::json::{write_proof, write_public};
 use proof::files::wtns;
+use proof::key::ReadError;
 use proof::prove::{ProveError, prove_from_file};
 use proof::verify::Verifier;
 use serde_json::json;
@@ -142,10 +143,10 @@ fn prove(
     let bytes = paths::map(path)?;
     let release = |range| bytes.release(range);
     let key = formats::parse_key_file(path, &bytes)?.with_release(&release);
-    let check_key = || {
-        checked_keys()
-            .check_subgroup(&key)
-            .map(|()| began.elapsed())
+    let check_key = || -> Result<_, ReadError> {
+        checked_keys().check(&key)?;
+        key.prepare()?;
+        Ok(began.elapsed())
     };
 
     let (wires, witness_time, checked) = thread::scope(|scope| {

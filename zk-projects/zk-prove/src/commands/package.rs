@@ -153,7 +153,7 @@ fn prove(
 ) -> Result<CommandStatus, CliError> {
     let key = KeyFile::parse(key).map_err(|error| unusable_key(error.into()))?;
     let key = key.with_release(release);
-    checked_keys().check_subgroup(&key).map_err(unusable_key)?;
+    checked_keys().check(&key).map_err(unusable_key)?;
 
     let proof = prove_from_file(&key, wires, &mut OsRng).map_err(|error| match error {
         ProveError::Key(error) => unusable_key(error),

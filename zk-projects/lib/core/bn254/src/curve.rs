@@ -17,13 +17,14 @@
 
 mod subgroup;
 
-use ark_bn254::{Fq, Fq2, Fr};
+use ark_bn254::{Fq, Fq2, Fr, G1Affine, G2Affine};
 use ark_ec::AffineRepr;
 use ark_ec::short_weierstrass::Affine;
-use ark_ff::{BigInt, BigInteger, Field, PrimeField, Zero};
+use ark_ff::{AdditiveGroup, BigInt, BigInteger, Field, PrimeField, Zero};
+use rayon::prelude::*;
 
-use crate::field::Arithmetic;
-use crate::msm::Curve;
+use crate::Curve;
+use crate::field::{Arithmetic, from_integer, to_integer};
 
 /// Size in bytes of an element of the base field or the scalar field.
 pub const NUMBER_BYTES: usize = 32;
@@ -63,6 +64,10 @@ pub trait Point: AffineRepr<ScalarField = Fr> {
     /// If `bytes` is not [`Self::BYTES`] long.
     fn read_montgomery(bytes: &[u8]) -> Result<Self, EncodingError>;
 
+    /// Like [`Self::read_montgomery`] for a list of points, but faster and on all cores. Returns
+    /// `None` if one is invalid. Ignores bytes after the last whole point.
+    fn read_all(bytes: &[u8]) -> Option<Vec<Self>>;
+
     /// Appends the point to `out` in the Montgomery form.
     fn write_montgomery(&self, out: &mut Vec<u8>);
 
@@ -97,11 +102,11 @@ impl Point for Affine<ark_bn254::g1::Config> {
 
     fn read_montgomery(bytes: &[u8]) -> Result<Self, EncodingError> {
         assert_eq!(bytes.len(), Self::BYTES, "bytes of a point of G1");
-        if bytes.iter().all(|byte| *byte == 0) {
-            return Ok(Self::zero());
-        }
-        let (x, y) = bytes.split_at(NUMBER_BYTES);
-        on_curve(read_fq(x)?, read_fq(y)?)
+        on_curve(read_g1(bytes)?)
+    }
+
+    fn read_all(bytes: &[u8]) -> Option<Vec<Self>> {
+        all_on_curve(bytes, Self::BYTES, read_g1)
     }
 
     fn write_montgomery(&self, out: &mut Vec<u8>) {
@@ -130,16 +135,11 @@ impl Point for Affine<ark_bn254::g2::Config> {
 
     fn read_montgomery(bytes: &[u8]) -> Result<Self, EncodingError> {
         assert_eq!(bytes.len(), Self::BYTES, "bytes of a point of G2");
-        if bytes.iter().all(|byte| *byte == 0) {
-            return Ok(Self::zero());
-        }
+        on_curve(read_g2(bytes)?)
+    }
 
-        let coordinate = |at: usize| {
-            let c0 = read_fq(&bytes[at..at + NUMBER_BYTES])?;
-            let c1 = read_fq(&bytes[at + NUMBER_BYTES..at + 2 * NUMBER_BYTES])?;
-            Ok(Fq2::new(c0, c1))
-        };
-        on_curve(coordinate(0)?, coordinate(2 * NUMBER_BYTES)?)
+    fn read_all(bytes: &[u8]) -> Option<Vec<Self>> {
+        all_on_curve(bytes, Self::BYTES, read_g2)
     }
 
     fn write_montgomery(&self, out: &mut Vec<u8>) {
@@ -165,13 +165,39 @@ impl Point for Affine<ark_bn254::g2::Config> {
     }
 }
 
-/// Returns the point (x, y) if `y^2 = x^3 + b`.
-fn on_curve<P: Curve>(x: P::BaseField, y: P::BaseField) -> Result<Affine<P>, EncodingError> {
-    if y.squared() == x.squared().times(&x).plus(&P::COEFF_B) {
-        Ok(Affine::new_unchecked(x, y))
+/// Reads the coordinates of a point. Zeros are infinity in arkworks too.
+#[inline]
+fn read_g1(bytes: &[u8]) -> Result<G1Affine, EncodingError> {
+    let (x, y) = bytes.split_at(NUMBER_BYTES);
+    Ok(Affine::new_unchecked(read_fq(x)?, read_fq(y)?))
+}
+
+#[inline]
+fn read_g2(bytes: &[u8]) -> Result<G2Affine, EncodingError> {
+    let part = |at: usize| read_fq(&bytes[at * NUMBER_BYTES..][..NUMBER_BYTES]);
+    let (x, y) = (Fq2::new(part(0)?, part(1)?), Fq2::new(part(2)?, part(3)?));
+    Ok(Affine::new_unchecked(x, y))
+}
+
+fn on_curve<P: Curve>(point: Affine<P>) -> Result<Affine<P>, EncodingError> {
+    if point.is_on_curve() {
+        Ok(point)
     } else {
         Err(EncodingError::NotOnCurve)
     }
+}
+
+/// Reads points of `size` bytes each, and checks the copies.
+fn all_on_curve<P: Curve>(
+    bytes: &[u8],
+    size: usize,
+    read: impl Fn(&[u8]) -> Result<Affine<P>, EncodingError> + Sync,
+) -> Option<Vec<Affine<P>>> {
+    // b is not 1, so this point is not on the curve.
+    let invalid = Affine::new_unchecked(P::BaseField::ZERO, P::BaseField::ONE);
+    let points = bytes.par_chunks_exact(size).with_min_len(1 << 12);
+    let points: Vec<_> = points.map(|bytes| read(bytes).unwrap_or(invalid)).collect();
+    P::contains(&points).then_some(points)
 }
 
 /// The first byte of infinity in the compressed form. All other bytes are zero.
@@ -185,6 +211,7 @@ pub fn is_larger<F: Field>(y: F) -> bool {
     y > -y
 }
 
+#[inline]
 fn limbs(bytes: &[u8]) -> [u64; 4] {
     let mut limbs = [0; 4];
     for (limb, eight) in limbs.iter_mut().zip(bytes.as_chunks().0) {
@@ -193,6 +220,7 @@ fn limbs(bytes: &[u8]) -> [u64; 4] {
     limbs
 }
 
+#[inline]
 fn read_fq(bytes: &[u8]) -> Result<Fq, EncodingError> {
     let number = BigInt(limbs(bytes));
     if number >= Fq::MODULUS {
@@ -201,10 +229,9 @@ fn read_fq(bytes: &[u8]) -> Result<Fq, EncodingError> {
     Ok(Fq::new_unchecked(number))
 }
 
+#[inline]
 fn write_fq(number: Fq, out: &mut Vec<u8>) {
-    for limb in number.0.0 {
-        out.extend(limb.to_le_bytes());
-    }
+    out.extend_from_slice(number.0.0.map(u64::to_le_bytes).as_flattened());
 }
 
 /// Reads a number of the scalar field in the plain form: little-endian, without a Montgomery
@@ -218,19 +245,19 @@ fn write_fq(number: Fq, out: &mut Vec<u8>) {
 ///
 /// If `bytes` is not [`NUMBER_BYTES`] long.
 pub fn read_plain(bytes: &[u8]) -> Result<Fr, EncodingError> {
-    assert_eq!(bytes.len(), NUMBER_BYTES, "bytes of a number");
-    Fr::from_bigint(BigInt(limbs(bytes))).ok_or(EncodingError::NotReduced)
+    read_below_r(bytes).map(from_integer)
 }
 
 /// Appends a number of the scalar field in the plain form: little-endian, without a Montgomery
 /// factor.
 pub fn write_plain(number: Fr, out: &mut Vec<u8>) {
-    for limb in number.into_bigint().0 {
+    for limb in to_integer(&number).0 {
         out.extend(limb.to_le_bytes());
     }
 }
 
 /// Reads a number of the scalar field in the doubled Montgomery form: little-endian, times 2^512.
+/// Returns the number times [`DOUBLED_SCALE`], which needs no multiplication.
 ///
 /// # Errors
 ///
@@ -239,21 +266,77 @@ pub fn write_plain(number: Fr, out: &mut Vec<u8>) {
 /// # Panics
 ///
 /// If `bytes` is not [`NUMBER_BYTES`] long.
+#[inline]
 pub fn read_doubled_montgomery(bytes: &[u8]) -> Result<Fr, EncodingError> {
+    read_below_r(bytes).map(Fr::new_unchecked)
+}
+
+#[inline]
+fn read_below_r(bytes: &[u8]) -> Result<BigInt<4>, EncodingError> {
     assert_eq!(bytes.len(), NUMBER_BYTES, "bytes of a number");
     let number = BigInt(limbs(bytes));
     if number >= Fr::MODULUS {
         return Err(EncodingError::NotReduced);
     }
-    // Interpreted as the Montgomery form, the bytes are the number times 2^256. The inverse of
-    // 2^256 has the Montgomery form 1.
-    Ok(Fr::new_unchecked(number).times(&Fr::new_unchecked(BigInt::one())))
+    Ok(number)
 }
+
+/// 2^256, whose Montgomery form is 2^512.
+pub const DOUBLED_SCALE: Fr = Fr::new_unchecked(Fr::R2);
+/// The inverse of [`DOUBLED_SCALE`], whose Montgomery form is 1.
+pub const INVERSE_DOUBLED_SCALE: Fr = Fr::new_unchecked(BigInt::one());
 
 /// Appends a number of the scalar field in the doubled Montgomery form: little-endian, times 2^512.
 pub fn write_doubled_montgomery(number: Fr, out: &mut Vec<u8>) {
-    // The Montgomery form of 2^256 is 2^512.
-    for limb in (number * Fr::new_unchecked(Fr::R2)).0.0 {
+    for limb in number.times(&DOUBLED_SCALE).0.0 {
         out.extend(limb.to_le_bytes());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ark_bn254::{g1, g2};
+    use ark_ff::UniformRand;
+
+    use super::*;
+    use crate::affine::are_on_curve;
+    use crate::backend::Backend;
+    use crate::group::Group;
+
+    fn check<P: Group>()
+    where
+        Affine<P>: Point,
+    {
+        let mut random = ark_std::test_rng();
+        let mut points = Vec::from_iter((0..19).map(|_| Affine::<P>::rand(&mut random)));
+        points[5] = Affine::identity();
+        for backend in Backend::available() {
+            assert!(are_on_curve(backend, &points));
+            for place in 0..points.len() {
+                let mut points = points.clone();
+                points[place].y += P::BaseField::ONE;
+                assert!(!are_on_curve(backend, &points), "{backend:?}: {place}");
+            }
+        }
+
+        let mut bytes = Vec::new();
+        points
+            .iter()
+            .for_each(|point| point.write_montgomery(&mut bytes));
+        assert_eq!(Point::read_all(&bytes), Some(points));
+        // Adding q to a number leaves the point on the curve.
+        for at in (0..Affine::<P>::BYTES).step_by(NUMBER_BYTES) {
+            let mut bytes = bytes.clone();
+            let mut number = BigInt(limbs(&bytes[at..]));
+            number.add_with_carry(&Fq::MODULUS);
+            bytes[at..][..NUMBER_BYTES].copy_from_slice(&number.to_bytes_le());
+            assert_eq!(Affine::<P>::read_all(&bytes), None);
+        }
+    }
+
+    #[test]
+    fn invalid_point_is_found_in_every_lane() {
+        check::<g1::Config>();
+        check::<g2::Config>();
     }
 }

@@ -1,20 +1,19 @@
-//! Field arithmetic for inner loops. The results are those of `ark-ff`, but they are computed
+//! Arithmetic on single field elements. The results are those of `ark-ff`, but they are computed
 //! faster.
 //!
 //! `ark-ff` reduces its results with branches, which the processor often predicts wrongly, and it
 //! uses the instructions of ADX only if the whole program is compiled for them. On x86-64, this
-//! module has no such branches, and detects ADX when the program runs. WebAssembly has code of its
-//! own. On other processors, the module calls `ark-ff`.
+//! module has no such branches, and detects ADX when the program runs. WebAssembly multiplies with
+//! limbs of 29 bits. On other processors, the module calls `ark-ff`.
 
-#[cfg(any(test, target_family = "wasm"))]
-mod wasm;
 #[cfg(target_arch = "x86_64")]
 mod x86;
 
-use ark_bn254::Fq2;
-use ark_ff::Field;
+use ark_bn254::{Fq2, Fr};
+use ark_ff::{BigInt, Field, Fp256, MontBackend, MontConfig};
+use ruint::aliases::U256;
 
-/// The operations `+`, `-` and `*` of a field of BN254.
+/// The operations `+`, `-`, `*` and `/` of a field of BN254.
 pub trait Arithmetic: Field {
     /// Returns `self + other`.
     #[must_use]
@@ -40,10 +39,48 @@ pub trait Arithmetic: Field {
     fn squared(&self) -> Self {
         self.times(self)
     }
+    /// Returns `1 / self`, or `None` for zero.
+    #[must_use]
+    fn inverted(&self) -> Option<Self>;
 }
 
-#[cfg(not(any(target_arch = "x86_64", target_family = "wasm")))]
-impl<P: ark_ff::FpConfig<4>> Arithmetic for ark_ff::Fp256<P> {}
+type Element<M> = Fp256<MontBackend<M, 4>>;
+
+#[cfg(not(target_arch = "x86_64"))]
+impl<M: MontConfig<4>> Arithmetic for Element<M> {
+    #[cfg(target_family = "wasm")]
+    #[inline]
+    fn times(&self, other: &Self) -> Self {
+        crate::lanes::single_product(self, other)
+    }
+
+    fn inverted(&self) -> Option<Self> {
+        inverse(self)
+    }
+}
+
+/// Converts an integer below r.
+#[must_use]
+#[inline]
+pub fn from_integer(integer: BigInt<4>) -> Fr {
+    Fr::new_unchecked(integer).times(&Fr::new_unchecked(Fr::R2))
+}
+
+/// Returns the integer below r.
+#[must_use]
+#[inline]
+pub fn to_integer(element: &Fr) -> BigInt<4> {
+    // The product with the Montgomery form 1 removes the Montgomery factor.
+    element.times(&Fr::new_unchecked(BigInt::one())).0
+}
+
+/// Inverts with Lehmer's algorithm, which is several times as fast as the binary one of `ark-ff`.
+fn inverse<M: MontConfig<4>>(element: &Element<M>) -> Option<Element<M>> {
+    let inverse = U256::from_limbs(element.0.0).inv_mod(U256::from_limbs(M::MODULUS.0))?;
+    // The words were x R, and are now 1 / (x R). Each product below multiplies them by R.
+    let r = Element::new_unchecked(M::R2);
+    Some(Element::new_unchecked(BigInt(inverse.into_limbs())) * r * r)
+}
 
 /// An element is `c0 + c1 i`, with `i^2 = -1`.
 impl Arithmetic for Fq2 {
@@ -57,31 +94,16 @@ impl Arithmetic for Fq2 {
         Self::new(self.c0.minus(&other.c0), self.c1.minus(&other.c1))
     }
 
-    #[cfg(target_family = "wasm")]
-    fn times(&self, other: &Self) -> Self {
-        wasm::complex_product(self, other)
-    }
-
-    /// Karatsuba's method: three products instead of four.
-    #[cfg(not(target_family = "wasm"))]
-    fn times(&self, other: &Self) -> Self {
-        let low = self.c0.times(&other.c0);
-        let high = self.c1.times(&other.c1);
-        let all = self.c0.plus(&self.c1).times(&other.c0.plus(&other.c1));
-        Self::new(low.minus(&high), all.minus(&low).minus(&high))
-    }
-
-    fn squared(&self) -> Self {
-        let mixed = self.c0.times(&self.c1);
-        let real = self.c0.plus(&self.c1).times(&self.c0.minus(&self.c1));
-        Self::new(real, mixed.plus(&mixed))
+    fn inverted(&self) -> Option<Self> {
+        let norm = self.c0.squared().plus(&self.c1.squared()).inverted()?;
+        Some(Self::new(self.c0.times(&norm), -self.c1.times(&norm)))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use ark_bn254::{Fq, Fr};
-    use ark_ff::{BigInt, BigInteger, Fp256, MontBackend, MontConfig, UniformRand};
+    use ark_bn254::Fq;
+    use ark_ff::{BigInteger, UniformRand};
 
     use super::*;
 
@@ -109,6 +131,7 @@ mod tests {
     fn agrees_with_arkworks<F: Arithmetic>(samples: &[F]) {
         for a in samples {
             assert_eq!(a.squared(), a.square());
+            assert_eq!(a.inverted(), a.inverse());
             for b in samples {
                 assert_eq!(
                     [a.plus(b), a.minus(b), a.times(b)],
@@ -120,26 +143,10 @@ mod tests {
 
     #[test]
     fn code_for_webassembly_matches_arkworks() {
-        fn check<M: MontConfig<4>>(samples: &[Fp256<MontBackend<M, 4>>]) {
-            for a in samples {
-                for b in samples {
-                    let results = [wasm::sum(a, b), wasm::difference(a, b), wasm::product(a, b)];
-                    assert_eq!(results, [*a + b, *a - b, *a * b]);
-                }
-            }
-        }
-        check(&samples::<ark_bn254::FqConfig>());
-        check(&samples::<ark_bn254::FrConfig>());
-
-        let parts: Vec<Fq> = samples();
-        for a in &parts {
-            for b in &parts {
-                for (x, y) in [
-                    (Fq2::new(*a, *b), Fq2::new(*b, *a)),
-                    (Fq2::new(*a, *a), Fq2::new(*b, -*b)),
-                ] {
-                    assert_eq!(wasm::complex_product(&x, &y), x * y);
-                }
+        let samples: Vec<Fr> = samples();
+        for a in &samples {
+            for b in &samples {
+                assert_eq!(crate::lanes::single_product(a, b), *a * b);
             }
         }
     }

@@ -61,7 +61,17 @@ pub fn read_points<P: Point>(cursor: &mut Cursor<'_>, count: usize) -> Result<Ve
     let Some(bytes) = count.checked_mul(P::BYTES) else {
         return Err(cursor.error(format!("{count} points do not fit into memory")));
     };
-    List::new(cursor.part(bytes)?, count, P::BYTES, "points")?.read(read_point)
+    read_point_list(&List::new(cursor.part(bytes)?, count, P::BYTES, "points")?)
+}
+
+/// Reads a list of points in the Montgomery form, on all cores.
+///
+/// # Errors
+///
+/// The errors of [`read_point`], for the first invalid point.
+pub fn read_point_list<P: Point>(list: &List<'_>) -> Result<Vec<P>, FormatError> {
+    // Only reading them one by one tells which point is invalid, and why.
+    P::read_all(list.bytes()).map_or_else(|| list.read(read_point), Ok)
 }
 
 /// Number of points that are encoded at a time.

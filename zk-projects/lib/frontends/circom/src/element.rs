@@ -6,7 +6,8 @@
 use std::cmp::Ordering;
 
 use ark_bn254::Fr;
-use ark_ff::{BigInt, Field, PrimeField};
+use ark_ff::{AdditiveGroup, BigInt, Field, PrimeField};
+use bn254::field::{Arithmetic, from_integer, to_integer};
 use ruint::aliases::U256;
 
 /// Size of an element in memory: a short value (`i32`), flags (`u32`) and a long value (256 bits).
@@ -20,6 +21,14 @@ const LONG_OFFSET: usize = 8;
 const IS_LONG: u32 = 1 << 31;
 /// The flag of an element whose long value is in Montgomery form.
 const IS_MONTGOMERY: u32 = 1 << 30;
+
+/// Returns the value of a short constant. circom gives these a Montgomery form too, and the patched
+/// code is faster without its flag.
+pub(super) fn short_constant(element: &[u8; ELEMENT_BYTES]) -> Option<u32> {
+    let (words, _) = element.as_chunks();
+    let flags = u32::from_le_bytes(words[1]);
+    (flags == IS_MONTGOMERY).then_some(u32::from_le_bytes(words[0]))
+}
 
 /// The order r of the field.
 const MODULUS: U256 = U256::from_limbs(Fr::MODULUS.0);
@@ -102,16 +111,17 @@ impl Element {
             Short(value @ 0..) => U256::from(value.unsigned_abs()),
             Short(value) => MODULUS - U256::from(value.unsigned_abs()),
             Long(value) => value,
-            Montgomery(value) => U256::from_limbs(value.into_bigint().0),
+            Montgomery(value) => U256::from_limbs(to_integer(&value).0),
         }
     }
 
     /// Returns the value as an element of arkworks.
     #[inline]
-    fn field(self) -> Fr {
+    pub(super) fn field(self) -> Fr {
         match self {
             Montgomery(value) => value,
-            _ => Fr::new(BigInt(self.integer().into_limbs())),
+            Short(bit @ (0 | 1)) => [Fr::ZERO, Fr::ONE][bit as usize],
+            _ => from_integer(BigInt(self.integer().into_limbs())),
         }
     }
 
@@ -152,13 +162,13 @@ impl Element {
     /// The operator `+`.
     #[inline]
     pub(super) fn add(self, other: Self) -> Self {
-        self.linear(other, |a, b| a + b)
+        self.linear(other, |a, b| a.plus(&b))
     }
 
     /// The operator `-`.
     #[inline]
     pub(super) fn sub(self, other: Self) -> Self {
-        self.linear(other, |a, b| a - b)
+        self.linear(other, |a, b| a.minus(&b))
     }
 
     /// Applies a sum or a difference, which is the same operation in both long forms.
@@ -176,10 +186,10 @@ impl Element {
     #[inline(always)]
     pub(super) fn mul(self, other: Self) -> Self {
         match (self, other) {
-            (Montgomery(a), Montgomery(b)) => Montgomery(a * b),
+            (Montgomery(a), Montgomery(b)) => Montgomery(a.times(&b)),
             // A Montgomery product divides by R, which cancels the factor R of one operand.
             (Montgomery(a), b) | (b, Montgomery(a)) => {
-                let product = a * unconverted(b.integer());
+                let product = a.times(&unconverted(b.integer()));
                 Self::from_integer(U256::from_limbs(product.0.0))
             }
             _ => {
@@ -188,7 +198,7 @@ impl Element {
                 if a.bit_len() + b.bit_len() < BITS {
                     Self::from_integer(a.wrapping_mul(b))
                 } else {
-                    Montgomery(self.field() * other.field())
+                    Montgomery(self.field().times(&other.field()))
                 }
             }
         }

@@ -2,12 +2,13 @@
 
 use ark_bn254::Fr;
 use ark_ff::{BigInt, PrimeField};
-use ruint::aliases::U256;
+use bn254::curve::{NUMBER_BYTES, read_plain};
 use wasmi::errors::{ErrorKind, InstantiationError, LinkerError};
 use wasmi::{Instance, Store, StoreLimitsBuilder, TypedFunc, WasmParams, WasmResults};
 use zeroize::Zeroize;
 
 use super::host::{Host, linker};
+use super::patch::WireTable;
 use super::{Calculator, CircomError, Limits, WORDS, native, number_from_words, run_error};
 
 /// Largest size of a witness generator's table of functions. circom needs one element for each
@@ -111,18 +112,27 @@ impl Run {
     /// Appends the values of the first `count` wires to `wires`.
     pub(super) fn read_wires(
         &mut self,
+        table: Option<WireTable>,
         count: u32,
         wires: &mut Vec<Fr>,
     ) -> Result<(), CircomError> {
+        let invalid = |wire| CircomError::Damaged(format!("wire {wire} is not a field element"));
+        if let Some(table) = table {
+            let memory = self.memory();
+            for wire in 0..count {
+                wires.push(table.read(memory, wire).ok_or_else(|| invalid(wire))?);
+            }
+            return Ok(());
+        }
+
         let shared: u32 = self.call("getSharedRWMemoryStart", ())?;
         let get = self.function::<u32, ()>("getWitness")?;
         for wire in 0..count {
             get.call(&mut self.store, wire)
                 .map_err(|error| run_error(error, self.limits, ""))?;
             let bytes = self.memory().get(shared as usize..);
-            let number = bytes.and_then(<[u8]>::first_chunk).and_then(wire_value);
-            let invalid = || CircomError::Damaged(format!("wire {wire} is not a field element"));
-            wires.push(number.ok_or_else(invalid)?);
+            let number = bytes.and_then(|bytes| read_plain(bytes.get(..NUMBER_BYTES)?).ok());
+            wires.push(number.ok_or_else(|| invalid(wire))?);
         }
         Ok(())
     }
@@ -139,9 +149,4 @@ impl Run {
     pub(super) fn wipe(mut self) {
         self.memory().zeroize();
     }
-}
-
-/// Converts a little-endian integer, or returns `None` if it is not below r.
-fn wire_value(bytes: &[u8; 32]) -> Option<Fr> {
-    Fr::from_bigint(BigInt(U256::from_le_bytes(*bytes).into_limbs()))
 }

@@ -51,6 +51,7 @@ pub use self::names::template_names;
 use self::element::ELEMENT_BYTES;
 use self::instance::Run;
 use self::native::Initializer;
+use self::patch::WireTable;
 use self::sizes::{InputSizes, halves_of_hash};
 
 /// Number of 32-bit words in a field element.
@@ -184,6 +185,7 @@ impl std::error::Error for Exception {}
 pub struct Calculator {
     module: Module,
     initializers: Arc<[Initializer]>,
+    wires: Option<WireTable>,
     is_patched: bool,
     limits: Limits,
     /// Names of the main component's signals, if they are known.
@@ -213,13 +215,13 @@ impl Calculator {
         // If the patch fails or gives an invalid module, the original program runs, only slower.
         let patched = patch::patch(wasm).and_then(|patched| {
             let module = Module::new(&engine, &patched.wasm).ok()?;
-            Some((module, patched.initializers))
+            Some((module, patched.initializers, patched.wires))
         });
         let is_patched = patched.is_some();
-        let (module, initializers) = match patched {
+        let (module, initializers, wires) = match patched {
             Some(patched) => patched,
             None => match Module::new(&engine, wasm) {
-                Ok(module) => (module, Vec::new()),
+                Ok(module) => (module, Vec::new(), None),
                 Err(error) => return Err(CircomError::Damaged(error.to_string())),
             },
         };
@@ -232,6 +234,7 @@ impl Calculator {
         Ok(Self {
             module,
             initializers: initializers.into(),
+            wires,
             is_patched,
             limits,
             signals: Vec::new(),
@@ -328,7 +331,7 @@ impl Calculator {
         // Reserve the full capacity at once: a vector that grows would leave copies of secrets in
         // memory.
         let mut wires = Zeroizing::new(Vec::with_capacity(count as usize));
-        program.read_wires(count, &mut wires)?;
+        program.read_wires(self.wires, count, &mut wires)?;
         Ok(wires)
     }
 }

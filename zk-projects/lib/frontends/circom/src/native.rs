@@ -5,7 +5,7 @@ use std::sync::Arc;
 use wasmi::errors::LinkerError;
 use wasmi::{Caller, Linker, TrapCode};
 
-use super::element::{ELEMENT_BYTES, Element};
+use super::element::{ELEMENT_BYTES, Element, short_constant};
 use super::host::Host;
 
 /// The module from which a patched generator imports the functions.
@@ -146,7 +146,10 @@ pub(super) fn define(
 
 fn initialize(memory: &mut [u8], frame: u32, assignments: &[Assignment]) -> Option<()> {
     for Assignment { variable, constant } in assignments {
-        let value: [u8; ELEMENT_BYTES] = *memory.get(*constant as usize..)?.first_chunk()?;
+        let mut value: [u8; ELEMENT_BYTES] = *memory.get(*constant as usize..)?.first_chunk()?;
+        if let Some(short) = short_constant(&value) {
+            *value.first_chunk_mut()? = u64::from(short).to_le_bytes();
+        }
         let address = frame.wrapping_add(*variable);
         *memory.get_mut(address as usize..)?.first_chunk_mut()? = value;
     }

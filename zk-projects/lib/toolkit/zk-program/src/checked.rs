@@ -1,13 +1,14 @@
-//! A cache of keys whose points were checked to be in the subgroup.
+//! A cache of the slow checks that keys have passed.
 //!
-//! The check takes long for a large key, and always has the same result for the same points. So
-//! the digest of the points that passed the check is stored in a directory of the user, as the name
-//! of an empty file.
+//! These checks take as long as a proof, and always have the same result for the same data. So the
+//! BLAKE3 digest of the data that passed a check is stored in a directory of the user, as the name
+//! of an empty file. A release that makes a check stricter must change the digest's context string.
 //!
 //! The result is not stored beside the key, because an attacker who distributes a bad key could
 //! distribute the result with it. An attacker who can write into the user's directory could also
 //! replace the program.
 
+use std::fmt::Display;
 use std::fs::{DirBuilder, File};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
@@ -15,7 +16,7 @@ use std::path::PathBuf;
 use proof::files::zkey::KeyFile;
 use proof::key::ReadError;
 
-/// The digests of the keys whose points were checked.
+/// The digests of the keys that were checked.
 #[derive(Debug, Clone, Default)]
 pub struct CheckedKeyCache {
     folder: Option<PathBuf>,
@@ -37,20 +38,36 @@ impl CheckedKeyCache {
         }
     }
 
-    /// Checks that the points of a key are in the subgroup, unless they were checked before.
+    /// Checks the short sections of a key, and that its points are in the subgroup, unless they
+    /// were checked before.
     ///
     /// # Errors
     ///
-    /// [`ReadError`] for the first invalid point.
-    pub fn check_subgroup(&self, key: &KeyFile<'_>) -> Result<(), ReadError> {
+    /// [`ReadError`] if the key must not be used.
+    pub fn check(&self, key: &KeyFile<'_>) -> Result<(), ReadError> {
+        let check = || {
+            key.check_secrets()?;
+            key.check_subgroup()
+        };
+        self.once(|| key.checks_digest(), check)?;
+        key.assume_secrets_checked();
+        Ok(())
+    }
+
+    /// Calls `check`, unless it has passed before for the data with this digest.
+    pub(crate) fn once<D: Display, E>(
+        &self,
+        digest: impl FnOnce() -> D,
+        check: impl FnOnce() -> Result<(), E>,
+    ) -> Result<(), E> {
         let Some(folder) = &self.folder else {
-            return key.check_subgroup();
+            return check();
         };
 
-        let entry = folder.join(key.subgroup_digest().to_string());
+        let entry = folder.join(digest().to_string());
         if !entry.is_file() {
-            key.check_subgroup()?;
-            // An error only means that the points are checked again.
+            check()?;
+            // An error only means that the data is checked again.
             let made = DirBuilder::new().recursive(true).mode(0o700).create(folder);
             let _ = made.and_then(|()| File::create_new(entry));
         }

@@ -22,7 +22,6 @@ use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use ark_std::rand::rngs::OsRng;
 use proof::digest::Digest;
 use proof::files::json::{self, JsonError};
 use proof::files::zkey::{self, KeyFile};
@@ -236,11 +235,10 @@ impl KeyDirectory {
         circuit: Option<&Circuit>,
         cache: &CheckedKeyCache,
     ) -> Result<(Prover, Manifest), KeyDirectoryError> {
-        let manifest = self.load_manifest(circuit)?;
+        let manifest = self.read_manifest(circuit)?;
         let path = self.zkey_path(&manifest.statement);
-        let bytes = read_file(&path, &manifest.zkey)?;
-        let file = KeyFile::parse(&bytes).map_err(invalid(&path))?;
-        manifest.check_key(&file, &path, circuit, cache)?;
+        let bytes = fs::read(&path).map_err(io_error(&path))?;
+        let file = self.checked_key(&manifest, (&bytes, &|_| {}), circuit, cache)?;
 
         let key = file.load().map_err(invalid(&path))?;
         let prover = Prover::with_subgroup_checked(key).map_err(invalid(&path))?;
@@ -276,6 +274,28 @@ impl KeyDirectory {
     ///
     /// [`KeyDirectoryError`].
     pub fn load_manifest(&self, circuit: Option<&Circuit>) -> Result<Manifest, KeyDirectoryError> {
+        let manifest = self.read_manifest(circuit)?;
+        self.check_constraints(&manifest, circuit)?;
+        Ok(manifest)
+    }
+
+    /// Compares the manifest's digest of the constraints with that of `circuit`.
+    pub(crate) fn check_constraints(
+        &self,
+        manifest: &Manifest,
+        circuit: Option<&Circuit>,
+    ) -> Result<(), KeyDirectoryError> {
+        circuit.map_or(Ok(()), |circuit| {
+            let digest = &circuit.r1cs.digest();
+            check_equal(&self.manifest_path(), "circuit", &manifest.circuit, digest)
+        })
+    }
+
+    /// Like [`Self::load_manifest`], but without [`Self::check_constraints`].
+    pub(crate) fn read_manifest(
+        &self,
+        circuit: Option<&Circuit>,
+    ) -> Result<Manifest, KeyDirectoryError> {
         let path = self.manifest_path();
         let bytes = fs::read(&path).map_err(|source| match source.kind() {
             io::ErrorKind::NotFound => KeyDirectoryError::NoKeys(self.directory.clone()),
@@ -292,7 +312,6 @@ impl KeyDirectory {
             let found = list(&manifest.public_inputs);
             let expected = list(&circuit.public_inputs);
             check_equal(&path, "public inputs", &found, &expected)?;
-            check_equal(&path, "circuit", &manifest.circuit, &circuit.r1cs.digest())?;
         }
         Ok(manifest)
     }
@@ -306,51 +325,7 @@ fn list(inputs: &[ManifestInput]) -> String {
     inputs.join(", ")
 }
 
-impl Manifest {
-    /// Checks that the key in the file `path` fits the manifest and `circuit`, and that its points
-    /// are in the subgroup.
-    pub(crate) fn check_key(
-        &self,
-        key: &KeyFile<'_>,
-        path: &Path,
-        circuit: Option<&Circuit>,
-        cache: &CheckedKeyCache,
-    ) -> Result<(), KeyDirectoryError> {
-        check_equal(
-            path,
-            "contributions",
-            &key.contributions(),
-            &self.contributions,
-        )?;
-        if let Some(circuit) = circuit {
-            circuit.check_key(key, path)?;
-        }
-        cache.check_subgroup(key).map_err(invalid(path))
-    }
-}
-
-impl Circuit {
-    /// Checks that the matrices A and B of a key are those of these constraints. `path` is the
-    /// key's file, for errors.
-    ///
-    /// # Errors
-    ///
-    /// [`KeyDirectoryError::Differs`], [`KeyDirectoryError::Invalid`].
-    pub fn check_key(&self, key: &KeyFile<'_>, path: &Path) -> Result<(), KeyDirectoryError> {
-        let difference = key.difference_from(&self.r1cs, &mut OsRng);
-        match difference.map_err(invalid(path))? {
-            None => Ok(()),
-            Some(difference) => Err(KeyDirectoryError::Differs {
-                path: path.to_owned(),
-                what: difference.what,
-                found: difference.found,
-                expected: difference.expected,
-            }),
-        }
-    }
-}
-
-fn check_equal<T: PartialEq + Display>(
+pub(crate) fn check_equal<T: PartialEq + Display>(
     path: &Path,
     what: &'static str,
     found: &T,

@@ -12,6 +12,7 @@
 pub mod arkworks;
 mod checked;
 mod directory;
+mod key_file;
 mod mapped;
 mod program;
 

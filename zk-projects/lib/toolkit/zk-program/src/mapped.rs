@@ -8,10 +8,6 @@ use std::ops::{Deref, Range};
 use std::path::Path;
 
 use memmap2::{Mmap, UncheckedAdvice};
-use proof::digest::Digest;
-
-/// Number of bytes that [`MappedFile::digest`] holds in memory.
-const HASHED_AT_ONCE: usize = 4 << 20;
 
 /// The bytes of a file. Only the parts that are used are read.
 #[derive(Debug)]
@@ -45,16 +41,6 @@ impl MappedFile {
         let released = unsafe { map.unchecked_advise_range(advice, range.start, range.len()) };
         // An error only means that the process needs more memory.
         drop(released);
-    }
-
-    /// Returns the digest of the file, without keeping the file in memory.
-    pub(crate) fn digest(&self) -> Digest {
-        let starts = (0..self.len()).step_by(HASHED_AT_ONCE);
-        Digest::of_pieces(starts.map(|start| {
-            // The previous piece is hashed by now.
-            self.release(start.saturating_sub(HASHED_AT_ONCE)..start);
-            &self[start..self.len().min(start + HASHED_AT_ONCE)]
-        }))
     }
 }
 

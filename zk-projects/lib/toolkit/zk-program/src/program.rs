@@ -17,7 +17,7 @@ use proof::statement::{PublicInput, Range};
 use proof::verify::Proof;
 use zeroize::Zeroizing;
 
-use crate::directory::{check_digest, invalid, io_error};
+use crate::directory::{invalid, io_error};
 use crate::{
     CheckedKeyCache, KeyDirectory, KeyDirectoryError, Manifest, ManifestInput, MappedFile,
 };
@@ -188,16 +188,14 @@ impl KeyDirectory {
     ) -> Result<Proved, ProgramError> {
         let began = Instant::now();
         let circuit = program.circuit();
-        let manifest = self.load_manifest(circuit)?;
+        let manifest = self.read_manifest(circuit)?;
         let path = &self.zkey_path(&manifest.statement);
         let file = MappedFile::open(path).map_err(io_error(path))?;
 
         let release = |range| file.release(range);
         let check_key = || -> Result<_, KeyDirectoryError> {
-            check_digest(path, &file.digest(), &manifest.zkey)?;
-            let key = KeyFile::parse(&file).map_err(invalid(path))?;
-            let key = key.with_release(&release);
-            manifest.check_key(&key, path, circuit, cache)?;
+            let key = self.checked_key(&manifest, (&file, &release), circuit, cache)?;
+            key.prepare().map_err(invalid(path))?;
             Ok((key, began.elapsed()))
         };
 

@@ -341,12 +341,7 @@ fn subgroup_check_runs_only_once_for_the_same_points() {
     let remembered = CheckedKeyCache::in_directory(cache.clone());
     let entry = || {
         let bytes = fs::read(folder.zkey_path(Ours::NAME)).unwrap();
-        cache.join(
-            KeyFile::parse(&bytes)
-                .unwrap()
-                .subgroup_digest()
-                .to_string(),
-        )
+        cache.join(KeyFile::parse(&bytes).unwrap().checks_digest().to_string())
     };
     let cached = || folder.load_prover(Some(&circuit::<Ours>()), &remembered);
     cached().unwrap();
@@ -382,9 +377,9 @@ fn key_that_changes_after_its_first_reading_is_refused() {
 
     // The cache must not get the digest of other points than those that were checked.
     let key = KeyFile::parse(&file).unwrap();
-    let entry = cache.join(key.subgroup_digest().to_string());
+    let entry = cache.join(key.checks_digest().to_string());
     overwrite(&good);
-    let checked = CheckedKeyCache::in_directory(cache).check_subgroup(&key);
+    let checked = CheckedKeyCache::in_directory(cache).check(&key);
     assert_changed(checked.unwrap_err().to_string());
     assert!(!entry.exists());
 
@@ -538,4 +533,41 @@ fn input_errors_contain_the_field_name_but_never_the_value() {
     );
     let (_, problem) = with("\"test_only\": false", "\"test_only\": \"hunter2\"");
     assert!(!problem.contains("hunter2"), "{problem}");
+}
+
+#[test]
+fn cache_covers_no_changed_key_and_no_other_circuit() {
+    let place = tempfile::tempdir().unwrap();
+    let cache = CheckedKeyCache::in_directory(place.path().join("cache"));
+    let changes: [fn(&mut ProvingKey); 8] = [
+        |key| key.verifying.alpha_g1 = Default::default(),
+        |key| key.beta_g1 = key.delta_g1,
+        |key| key.verifying.beta_g2 = key.verifying.delta_g2,
+        |key| key.verifying.gamma_g2 = key.verifying.delta_g2,
+        |key| key.delta_g1 = key.beta_g1,
+        |key| key.verifying.delta_g2 = key.verifying.beta_g2,
+        |key| key.verifying.ic[1] = Default::default(),
+        |key| key.ceremony.contributions.clear(),
+    ];
+    let folder = directory_with_keys(place.path());
+    let path = folder.zkey_path(Ours::NAME);
+    let good = fs::read(&path).unwrap();
+    let ours = circuit::<Ours>();
+    folder.load_prover(Some(&ours), &cache).unwrap();
+
+    for (index, change) in changes.into_iter().enumerate() {
+        let mut key = zkey::read(&good).unwrap();
+        change(&mut key);
+        let mut bytes = Vec::new();
+        zkey::write(&key, &mut bytes).unwrap();
+        let checked = cache.check(&KeyFile::parse(&bytes).unwrap());
+        assert!(checked.is_err(), "change {index}");
+    }
+
+    let mut other = ours.clone();
+    std::mem::swap(&mut other.r1cs.a, &mut other.r1cs.b);
+    assert!(folder.load_prover(Some(&other), &cache).is_err());
+
+    change_key(&folder, |key| key.coefficients[0].value += Fr::from(1));
+    assert!(folder.load_prover(Some(&ours), &cache).is_err());
 }

@@ -73,7 +73,7 @@ const fn negative_inverse() -> u64 {
 
 /// The multiple of the field's modulus q that is added to a difference to keep it positive.
 #[derive(Debug, Clone, Copy)]
-pub enum Above {
+pub(crate) enum Above {
     /// Adds the modulus q. The subtracted element must be at most q.
     One = 0,
     /// Adds twice the modulus q. The subtracted element must be at most 2 q.
@@ -83,7 +83,7 @@ pub enum Above {
 }
 
 /// Eight elements of a field, one in each lane.
-pub trait Lanes: Copy + Zeroize {
+pub(crate) trait Lanes: Copy + Zeroize {
     /// One element of the field in memory.
     type Number: Field;
     /// The 64-bit words of eight elements below the modulus q: the first register contains the
@@ -120,7 +120,7 @@ pub trait Lanes: Copy + Zeroize {
 
 /// Eight elements of Fq.
 #[derive(Debug, Clone, Copy, Zeroize)]
-pub struct Fq8([__m512i; LIMBS]);
+pub(crate) struct Fq8([__m512i; LIMBS]);
 
 #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
 #[inline]
@@ -332,7 +332,7 @@ impl Lanes for Fq8 {
 
 /// Eight elements of Fq2, `c0 + c1 u` with `u^2 = -1`.
 #[derive(Debug, Clone, Copy, Zeroize)]
-pub struct Fq2x8 {
+pub(crate) struct Fq2x8 {
     c0: Fq8,
     c1: Fq8,
 }

@@ -1,5 +1,5 @@
 //! Additions and products of eight points at once, for processors with AVX-512 F, DQ and IFMA. The
-//! portable code is in [`crate::msm`] and [`crate::multiply`].
+//! code for all other processors is in [`crate::affine`].
 //!
 //! The only requirement of the `unsafe` functions is that the processor has these instructions, so
 //! none of the functions has a section on safety. An [`Ifma`] proves that the processor has them.
@@ -12,6 +12,7 @@
 )]
 
 mod affine;
+mod halving;
 mod inversion;
 mod lanes;
 mod packed;
@@ -20,11 +21,13 @@ pub(crate) mod products;
 use std::arch::x86_64::__mmask8;
 
 use affine::AffineX8;
+use halving::Pair;
 use inversion::{Blocks, Step, finish_all};
 use lanes::LANES;
 
-use crate::msm::backend::Pair;
-
+pub(crate) use halving::Halving;
+#[cfg(test)]
+pub(crate) use halving::OneByOne;
 pub(crate) use packed::{Packed, PackedG1, PackedG2};
 
 /// Proof that the processor has the instructions that this module needs.

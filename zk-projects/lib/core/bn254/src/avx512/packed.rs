@@ -11,13 +11,12 @@ use std::arch::x86_64::{
 };
 
 use ark_bn254::{Fq, Fq2};
-use ark_ec::short_weierstrass::{Affine, SWCurveConfig};
-use ark_ec::{AdditiveGroup, AffineRepr, CurveConfig};
-use ark_ff::{BigInt, Field, Zero};
+use ark_ec::CurveConfig;
+use ark_ec::short_weierstrass::SWCurveConfig;
+use ark_ff::BigInt;
 
-use super::Ifma;
 use super::lanes::{Fq2x8, Fq8, LANES, Lanes};
-use crate::msm::backend::{Pair, PointRepr};
+use crate::field::Arithmetic;
 
 /// One cache line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,9 +24,9 @@ use crate::msm::backend::{Pair, PointRepr};
 struct Line([u64; LANES]);
 
 /// A point as 64-bit words in memory. Its coordinates are multiplied by 16.
-pub trait Packed: Copy + PartialEq + Send + Sync {
+pub(crate) trait Packed: Copy + PartialEq + Send + Sync + 'static {
     type Lanes: Lanes<Number = <Self::Curve as CurveConfig>::BaseField>;
-    type Curve: SWCurveConfig;
+    type Curve: SWCurveConfig<BaseField: Arithmetic>;
 
     /// The point at infinity: all words are zero.
     const ZERO: Self;
@@ -47,11 +46,11 @@ type BaseField<K> = <<K as Packed>::Curve as CurveConfig>::BaseField;
 
 /// A point of G1: the words of x, then those of y.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct PackedG1(Line);
+pub(crate) struct PackedG1(Line);
 
 /// A point of G2: the words of both parts of x, then those of y.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct PackedG2([Line; 2]);
+pub(crate) struct PackedG2([Line; 2]);
 
 /// Turns rows into columns: word `i` of row `k` becomes word `k` of column `i`.
 #[target_feature(enable = "avx512f")]
@@ -185,42 +184,5 @@ impl Packed for PackedG2 {
             Fq2::new(c0, c1)
         };
         (number(&self.0[0]), number(&self.0[1]))
-    }
-}
-
-impl<K: Packed> PointRepr for K {
-    type Curve = K::Curve;
-    type Processor = Ifma;
-
-    fn infinity() -> Self {
-        K::ZERO
-    }
-
-    fn from_affine(point: &Affine<Self::Curve>) -> Self {
-        let sixteen_times = |number: BaseField<K>| number.double().double().double().double();
-        match point.xy() {
-            Some((x, y)) => K::new(sixteen_times(x), sixteen_times(y)),
-            None => K::ZERO,
-        }
-    }
-
-    fn to_affine(self) -> Affine<Self::Curve> {
-        let (x, y) = self.coordinates();
-        if x.is_zero() && y.is_zero() {
-            return Affine::identity();
-        }
-        let sixteenth = BaseField::<K>::from(16_u64).inverse();
-        let sixteenth = sixteenth.expect("16 is not zero in a field of odd characteristic");
-        Affine::new_unchecked(x * sixteenth, y * sixteenth)
-    }
-
-    fn negated(self) -> Self {
-        let (x, y) = self.coordinates();
-        K::new(x, -y)
-    }
-
-    fn add_pairs(_: Ifma, points: &[Self], pairs: &[Pair], sums: &mut [Self]) {
-        // SAFETY: an `Ifma` is only made where the processor has the instructions.
-        unsafe { super::add_pairs(points, pairs, sums) };
     }
 }

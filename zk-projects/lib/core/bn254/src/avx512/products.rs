@@ -23,15 +23,13 @@ use super::affine::{AffineX8, add, add_and_subtract, double};
 use super::inversion::Step;
 use super::lanes::{LANES, Lanes};
 use super::packed::Packed;
-use crate::multiply::{Factor, Split};
+use crate::group::Group;
+use crate::multiply::Factor;
 
 /// Number of points that share their inversions. An inversion takes as long as two hundred
 /// multiplications in lanes. With 2048 points this time is small, and the multiples of the points
 /// still fit into the processor's cache.
 pub(crate) const CHUNK_SIZE: usize = 2048;
-/// Smallest number of products for which this code is faster than computing the products one by
-/// one.
-pub(crate) const MIN_PRODUCTS: usize = 32;
 
 /// Number of bits of a digit.
 const WINDOW: usize = 4;
@@ -42,7 +40,7 @@ const WINDOWS: usize = 32;
 const MULTIPLES: usize = (1 << (WINDOW - 1)) + 1;
 
 /// Multiplies each point by its scalar.
-pub(crate) fn products<C: Split>(_: Ifma, pairs: &[&(Factor, Affine<C>)]) -> Vec<Affine<C>> {
+pub(crate) fn products<C: Group>(_: Ifma, pairs: &[&(Factor, Affine<C>)]) -> Vec<Affine<C>> {
     // SAFETY: an `Ifma` is only made where the processor has the instructions.
     unsafe {
         let mut batch = ProductBatch::<C>::new(pairs);
@@ -52,26 +50,27 @@ pub(crate) fn products<C: Split>(_: Ifma, pairs: &[&(Factor, Affine<C>)]) -> Vec
 }
 
 /// Returns the sum and the difference of the two points of each pair.
-pub(crate) fn sums_and_differences<C: Split>(
+pub(crate) fn sums_and_differences<C: Group>(
     _: Ifma,
-    pairs: &[(Affine<C>, Affine<C>)],
-) -> Vec<(Affine<C>, Affine<C>)> {
+    pairs: &[[Affine<C>; 2]],
+) -> Vec<[Affine<C>; 2]> {
     // SAFETY: an `Ifma` is only made where the processor has the instructions.
     unsafe {
-        let mut left = to_blocks::<C>(pairs.iter().map(|(left, _)| left));
-        let mut right = to_blocks::<C>(pairs.iter().map(|(_, right)| right));
+        let mut left = to_blocks::<C>(pairs.iter().map(|[left, _]| left));
+        let mut right = to_blocks::<C>(pairs.iter().map(|[_, right]| right));
         let mut steps = vec![Step::new(); left.len()];
         add_and_subtract(&mut left, &mut right, &mut steps);
         let sums = from_blocks(&left, pairs.len());
         sums.into_iter()
             .zip(from_blocks(&right, pairs.len()))
+            .map(Into::into)
             .collect()
     }
 }
 
 /// Converts points to blocks of eight, filled up with infinity.
 #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
-unsafe fn to_blocks<'a, C: Split>(
+unsafe fn to_blocks<'a, C: Group>(
     points: impl Iterator<Item = &'a Affine<C>>,
 ) -> Vec<AffineX8<C::Wide>> {
     let points: Vec<&Affine<C>> = points.collect();
@@ -90,7 +89,7 @@ unsafe fn from_blocks<K: Packed>(blocks: &[AffineX8<K>], count: usize) -> Vec<Af
 ///
 /// Everything that depends on the scalars is wiped, because they may be secret. The sums are wiped
 /// too: intermediate sums reveal digits.
-struct ProductBatch<C: Split> {
+struct ProductBatch<C: Group> {
     /// The multiples 0, 1, 2 and so on of each point, and of lambda times the point.
     tables: [Vec<C::Wide>; 2],
     /// The digits of all scalars, ordered by window (lowest first), then k1 before k2, then by
@@ -102,7 +101,7 @@ struct ProductBatch<C: Split> {
     steps: Zeroizing<Vec<Step<<C::Wide as Packed>::Lanes>>>,
 }
 
-impl<C: Split> ProductBatch<C> {
+impl<C: Group> ProductBatch<C> {
     #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
     unsafe fn new(pairs: &[&(Factor, Affine<C>)]) -> Self {
         let blocks = pairs.len().div_ceil(LANES);
@@ -183,7 +182,7 @@ impl<C: Split> ProductBatch<C> {
 
 /// Returns the digits of all scalars, ordered by window (lowest first), then k1 before k2, then by
 /// scalar. If k1 or k2 is negative, its digits are negated.
-fn digits<C: Split>(pairs: &[&(Factor, Affine<C>)], points: usize) -> Zeroizing<Vec<i8>> {
+fn digits<C: Group>(pairs: &[&(Factor, Affine<C>)], points: usize) -> Zeroizing<Vec<i8>> {
     let mut digits = Zeroizing::new(vec![0; WINDOWS * 2 * points]);
     for (at, (factor, _)) in pairs.iter().enumerate() {
         for (side, (negative, half)) in factor.halves.iter().enumerate() {

@@ -31,7 +31,7 @@ use rayon::prelude::*;
 use sha2::{Digest, Sha256};
 
 use super::Point;
-use crate::msm::{SignedDigits, window_sums};
+use crate::msm::random_sums;
 
 /// The check accepts points outside the subgroup with a probability of at most 2^-`SECURITY_BITS`.
 const SECURITY_BITS: usize = 128;
@@ -57,13 +57,8 @@ pub(super) fn find_non_subgroup_point(points: &[G2Affine]) -> Option<usize> {
 
 fn random_sums_are_inside(points: &[G2Affine]) -> bool {
     let window = best_window(points.len());
-    let digits = SignedDigits::random(
-        points.len(),
-        window,
-        SECURITY_BITS.div_ceil(window),
-        &mut ChaCha20Rng::from_seed(seed(points)),
-    );
-    window_sums(points, &digits)
+    let random = &mut ChaCha20Rng::from_seed(seed(points));
+    random_sums(points, window, SECURITY_BITS.div_ceil(window), random)
         .par_iter()
         .all(|sum| sum.into_affine().in_subgroup())
 }
@@ -188,13 +183,9 @@ mod tests {
         let mut random = ark_std::test_rng();
         let small = of_small_order();
         let points = vec![small; 2];
-        let window = 4;
         let windows = 3200;
-        let digits = SignedDigits::random(points.len(), window, windows, &mut random);
-        let missed = window_sums(&points, &digits)
-            .iter()
-            .filter(|sum| sum.into_affine().in_subgroup())
-            .count();
+        let sums = (0..windows / 64).flat_map(|_| random_sums(&points, 4, 64, &mut random));
+        let missed = sums.filter(|sum| sum.into_affine().in_subgroup()).count();
         // About 200 of the 3200 sums (one in 16) do not detect the invalid points. The limits are
         // five standard deviations away from 200.
         assert!((130..270).contains(&missed), "{missed} of {windows}");

@@ -5,11 +5,9 @@
 
 use std::arch::asm;
 
-use ark_ff::{BigInt, Fp256, MontBackend, MontConfig};
+use ark_ff::{BigInt, MontConfig};
 
-use super::Arithmetic;
-
-type Element<M> = Fp256<MontBackend<M, 4>>;
+use super::{Arithmetic, Element};
 
 impl<M: MontConfig<4>> Arithmetic for Element<M> {
     #[inline(always)]
@@ -51,6 +49,10 @@ impl<M: MontConfig<4>> Arithmetic for Element<M> {
             true => reduced(unsafe { montgomery_product::<M>(&self.0.0, &other.0.0) }),
             false => product_without_adx(self, other),
         }
+    }
+
+    fn inverted(&self) -> Option<Self> {
+        super::inverse(self)
     }
 }
 

@@ -1,318 +1,254 @@
-//! The buckets of a multi-scalar multiplication: sorts points into them by their digits, adds up
-//! each bucket, and weights the sums.
+//! The buckets of a multi-scalar multiplication: sorts points into them by their digits, and
+//! weights their sums.
 
+use ark_ec::AdditiveGroup;
 use ark_ec::short_weierstrass::{Affine, Projective, SWCurveConfig};
-use ark_ec::{AdditiveGroup, AffineRepr};
 use rayon::prelude::*;
 
-use super::SignedDigits;
-use super::backend::{Pair, PointRepr};
+use super::groups::{Adder, Groups, Span};
+use super::windows::Window;
+use crate::Wiped;
+use crate::affine::{POINTS_PER_TASK, Reference};
 
-/// Number of points that one thread sorts together. A point counts once for each window that is
-/// sorted at the same time.
-const POINTS_PER_TASK: usize = 1 << 15;
-/// Number of sorted points that are added up together. More points at once are faster, because they
-/// share inversions, as long as they fit into the processor's cache.
-const POINTS_PER_RUN: usize = 1 << 13;
+/// Number of buckets that fill several batches of additions. Narrower windows share a task.
+const BUCKETS_PER_TASK: usize = 1 << 12;
+
+/// Some finite points of a piece, and their digits.
+pub(super) struct Digits {
+    /// The index of each point.
+    pub(super) indices: Wiped<u32>,
+    /// The points' digits in the lowest window, then those in the next one. Missing rows are zero.
+    pub(super) rows: Wiped<i16>,
+}
+
+impl Digits {
+    fn row(&self, window: usize) -> &[i16] {
+        let len = self.indices.len();
+        self.rows
+            .get(window * len..(window + 1) * len)
+            .unwrap_or(&[])
+    }
+}
 
 /// The buckets of all windows, for any backend.
 pub(super) trait Buckets<P: SWCurveConfig>: Send {
-    /// Adds each point to the bucket of its digit, in each window.
-    fn add(&mut self, points: &[Affine<P>], digits: &SignedDigits);
+    /// Adds each point to the bucket of its digit, in each window. Each of the `digits` but the
+    /// last has [`POINTS_PER_TASK`] points.
+    fn add(&mut self, points: &[Affine<P>], digits: &[Digits]);
     /// Returns the sum of `digit * point` over all added points, for each window.
     fn weigh(&self) -> Vec<WindowSum<P>>;
-}
-
-/// The buckets of a backend whose points have the type `F`.
-pub(super) struct BucketsOf<F: PointRepr> {
-    processor: F::Processor,
-    /// A window has `2^bits` buckets.
-    bits: usize,
-    /// The sum of each bucket, one window after the other.
-    sums: Vec<F>,
-}
-
-impl<F: PointRepr> BucketsOf<F> {
-    /// Creates empty buckets for `windows` windows of `window` bits.
-    pub(super) fn new(processor: F::Processor, window: usize, windows: usize) -> Self {
-        // A digit and its negative share a bucket, which halves the number of buckets.
-        let bits = window - 1;
-        Self {
-            processor,
-            bits,
-            sums: vec![F::infinity(); windows << bits],
-        }
-    }
-}
-
-/// Returns how many of `windows` windows of `points` points each a thread processes together.
-fn windows_per_task(windows: usize, points: usize) -> usize {
-    let for_each_thread = windows.div_ceil(rayon::current_num_threads());
-    let limit = (POINTS_PER_TASK / points.max(1)).clamp(1, for_each_thread);
-    // Use the fewest tasks that the limit allows, and spread the windows evenly over them.
-    windows.div_ceil(windows.div_ceil(limit))
-}
-
-impl<F: PointRepr> Buckets<F::Curve> for BucketsOf<F> {
-    fn add(&mut self, points: &[Affine<F::Curve>], digits: &SignedDigits) {
-        let points = PreparedPoints::new(points, digits);
-        let count = points.indices.len();
-        if count == 0 {
-            return;
-        }
-
-        let processor = self.processor;
-        let bits = self.bits;
-        let windows = digits.windows();
-        let sums = &mut self.sums[..windows << bits];
-        let task_windows = windows_per_task(windows, count);
-
-        let tasks = sums.par_chunks_mut(task_windows << bits).enumerate();
-        tasks.for_each(|(task, sums)| {
-            // Sort references and copy the points afterwards: far more references fit into the
-            // cache.
-            let mut groups = Groups {
-                points: Vec::with_capacity(task_windows * count),
-                sizes: Vec::with_capacity(sums.len()),
-            };
-            for window in (task * task_windows..).take(sums.len() >> bits) {
-                groups.sort_in(&points, window, 1 << bits);
-            }
-            groups.add_to(processor, sums);
-        });
-    }
-
-    fn weigh(&self) -> Vec<WindowSum<F::Curve>> {
-        let processor = self.processor;
-        let bits = self.bits;
-        let task_windows = windows_per_task(self.sums.len() >> bits, 1 << bits);
-        let tasks = self.sums.par_chunks(task_windows << bits);
-        let weighed = tasks.map(|sums| weigh(processor, sums.to_vec(), sums.len() >> bits, bits));
-        weighed.collect::<Vec<_>>().into_iter().flatten().collect()
-    }
-}
-
-/// Points in the representation of the backend, without points at infinity.
-struct PreparedPoints<'a, F> {
-    /// Each point and its negative.
-    points: Vec<[F; 2]>,
-    /// Index of each point in the original list.
-    indices: Vec<u32>,
-    digits: &'a SignedDigits,
-}
-
-impl<'a, F: PointRepr> PreparedPoints<'a, F> {
-    fn new(points: &[Affine<F::Curve>], digits: &'a SignedDigits) -> Self {
-        let finite = (0..).zip(points).filter(|(_, point)| !point.is_zero());
-        let indices: Vec<u32> = finite.map(|(index, _)| index).collect();
-        let signed = |index: &u32| {
-            let point = F::from_affine(&points[*index as usize]);
-            [point, point.negated()]
-        };
-        Self {
-            points: indices.par_iter().map(signed).collect(),
-            indices,
-            digits,
-        }
-    }
-
-    /// Returns each point with its digit in the window with the number `window`.
-    fn with_digits(&self, window: usize) -> impl Iterator<Item = (i16, &[F; 2])> {
-        let digits = self.digits.row(window);
-        let digit = |index: &u32| digits[*index as usize];
-        self.indices.iter().map(digit).zip(&self.points)
-    }
 }
 
 /// The result of one window, in parts that still must be added: `total + 1 bits[0] + 2 bits[1] + 4
 /// bits[2] + ...`
 pub(super) struct WindowSum<P: SWCurveConfig> {
     total: Affine<P>,
-    bits: Vec<Affine<P>>,
+    bits: Wiped<Affine<P>>,
 }
 
 impl<P: SWCurveConfig> WindowSum<P> {
     /// Doubles `sum` once for each bit of the window, and adds the sum of this window.
-    pub(super) fn add_to_double(&self, sum: &mut Projective<P>) {
+    pub(super) fn add_to_double(&self, mut sum: Projective<P>) -> Projective<P> {
         sum.double_in_place();
         for bit in self.bits.iter().rev() {
             sum.double_in_place();
-            *sum += bit;
+            sum += bit;
         }
-        *sum += self.total;
+        sum + self.total
     }
 }
 
-/// Groups of points. The points of each group are added up.
-pub(super) struct Groups<F> {
-    /// The points of all groups, one group after the other.
-    pub(super) points: Vec<F>,
-    pub(super) sizes: Vec<u32>,
+pub(super) struct BucketsOf<A: Adder> {
+    adder: A,
+    tasks: Vec<Task<A>>,
+    /// The points of the last piece, whose memory the next piece reuses. They are a secret: if the
+    /// scalars are bits, these are the points of the ones.
+    points: Wiped<A::Point>,
 }
 
-/// Returns the index of the bucket for a non-zero digit: 0 for 1 and -1, 1 for 2 and -2, and so on.
-pub(super) fn bucket(digit: i16) -> usize {
-    usize::from(digit.unsigned_abs()) - 1
+/// Neighbouring windows, which one thread processes together.
+struct Task<A: Adder> {
+    /// The number of the first window.
+    first: usize,
+    windows: Vec<Window>,
+    /// The sum of each bucket, one window after the other. Empty until a point is added.
+    sums: Wiped<A::Point>,
 }
 
-impl<'a, F: PointRepr> Groups<&'a F> {
-    /// Appends a group for each of the `buckets` of one window. A point's bucket is the absolute
-    /// value of its digit. Points with the digit 0 are left out. `points` must not be empty.
-    fn sort_in(&mut self, points: &'a PreparedPoints<'_, F>, window: usize, buckets: usize) {
-        // A counting sort: count the points of each bucket, find where each group starts, and then
-        // put each point into the next free slot of its group.
-        let first = self.sizes.len();
-        self.sizes.resize(first + buckets, 0);
-        let sizes = &mut self.sizes[first..];
-        let nonzero = || points.with_digits(window).filter(|(digit, _)| *digit != 0);
-        nonzero().for_each(|(digit, _)| sizes[bucket(digit)] += 1);
-
-        let mut next = Vec::with_capacity(buckets);
-        let mut total = self.points.len();
-        for size in sizes {
-            next.push(total);
-            total += *size as usize;
+impl<A: Adder> BucketsOf<A> {
+    pub(super) fn new(adder: A, windows: &[Window]) -> Self {
+        let per_thread = count_buckets(windows).div_ceil(rayon::current_num_threads());
+        let mut tasks: Vec<Task<A>> = Vec::new();
+        for (first, &window) in windows.iter().enumerate() {
+            match tasks.last_mut() {
+                Some(last) if count_buckets(&last.windows) < BUCKETS_PER_TASK.min(per_thread) => {
+                    last.windows.push(window);
+                }
+                _ => tasks.push(Task {
+                    first,
+                    windows: vec![window],
+                    sums: Wiped(Vec::new()),
+                }),
+            }
         }
+        let points = Wiped(Vec::new());
+        Self {
+            adder,
+            tasks,
+            points,
+        }
+    }
+}
 
-        let [placeholder, _] = &points.points[0];
-        self.points.resize(total, placeholder);
-        nonzero().for_each(|(digit, signed)| {
-            let at = &mut next[bucket(digit)];
-            self.points[*at] = &signed[usize::from(digit < 0)];
-            *at += 1;
+fn count_buckets(windows: &[Window]) -> usize {
+    windows.iter().map(|window| window.buckets()).sum()
+}
+
+impl<A: Adder> Buckets<A::Curve> for BucketsOf<A> {
+    fn add(&mut self, points: &[Affine<A::Curve>], digits: &[Digits]) {
+        let count = digits.iter().map(|digits| digits.indices.len()).sum();
+        if self.points.len() < count {
+            self.points = Wiped(vec![A::INFINITY; count]);
+        }
+        let chunks = self.points[..count].par_chunks_mut(POINTS_PER_TASK);
+        chunks
+            .zip(digits)
+            .for_each(|(chunk, Digits { indices, .. })| {
+                A::import(chunk, |at| &points[indices[at] as usize]);
+            });
+
+        self.tasks.par_iter_mut().with_max_len(1).for_each(|task| {
+            let groups = task.sort(digits);
+            task.sums.resize(count_buckets(&task.windows), A::INFINITY);
+            self.adder.add_groups(&self.points, &groups, &mut task.sums);
         });
     }
 
-    /// Adds the points of each group to its entry of `sums`, in runs of neighbouring groups.
-    fn add_to(&self, processor: F::Processor, sums: &mut [F]) {
-        let mut run = Groups {
-            points: Vec::new(),
-            sizes: Vec::new(),
+    fn weigh(&self) -> Vec<WindowSum<A::Curve>> {
+        let tasks = self.tasks.par_iter().with_max_len(1);
+        tasks.flat_map_iter(|task| task.weigh(self.adder)).collect()
+    }
+}
+
+impl<A: Adder> Task<A> {
+    /// Returns a group for each bucket. Bucket i gets the points with the digit i + 1, and the
+    /// negatives of those with the digit -(i + 1).
+    fn sort(&self, digits: &[Digits]) -> Groups {
+        let rows = |window: usize| digits.iter().map(move |digits| digits.row(window));
+        let numbers = self.first..self.first + self.windows.len();
+        let total = numbers.clone().flat_map(rows).map(<[i16]>::len).sum();
+        let mut references = Wiped(vec![Reference::default(); total]);
+        let mut spans = Wiped::with_capacity(count_buckets(&self.windows).min(total));
+
+        let (mut start, mut first_bucket) = (0, 0);
+        for (number, window) in numbers.zip(&self.windows) {
+            // A counting sort: count the points of each bucket, find where each group starts, and
+            // put each point into the next free place of its group. The digit 0 gets no group.
+            let mut next = Wiped(vec![0_u32; window.buckets() + 1]);
+            let next = &mut next[..];
+            rows(number)
+                .flatten()
+                .for_each(|digit| next[usize::from(digit.unsigned_abs())] += 1);
+            for (magnitude, place) in (0..).zip(&mut *next) {
+                let len = std::mem::replace(place, start);
+                if len > 0 && magnitude > 0 {
+                    let target = first_bucket + magnitude - 1;
+                    spans.push(Span { start, len, target });
+                }
+                start += len;
+            }
+            for (chunk, row) in rows(number).enumerate() {
+                for (index, digit) in (chunk * POINTS_PER_TASK..).zip(row) {
+                    let place = &mut next[usize::from(digit.unsigned_abs())];
+                    references[*place as usize] = Reference::new(index, *digit < 0);
+                    *place += 1;
+                }
+            }
+            first_bucket += window.buckets() as u32;
+        }
+        Groups { references, spans }
+    }
+
+    /// Computes `1 sums[0] + 2 sums[1] + ...` for each window.
+    ///
+    /// This is the total of all sums, plus `2^b` times the total of those with bit b in their
+    /// index, for each b. Write the sums as a square matrix: the lower bits of an index are its
+    /// column, and the others its row. So it suffices to add up each column and each row, and then
+    /// the few columns or rows with each bit.
+    fn weigh(&self, adder: A) -> Vec<WindowSum<A::Curve>> {
+        let most_lines = self.windows.iter().map(|window| 2 << (window.width / 2));
+        let mut lines = Lists::new(adder, &self.sums, most_lines.sum(), 2 * self.sums.len());
+        let mut bits = Vec::new();
+        let mut first = 0;
+        for window in &self.windows {
+            let columns = 1 << (window.width / 2);
+            let end = first + window.buckets();
+            let first_column = lines.count;
+            for column in 0..columns {
+                lines.push((first + column..end).step_by(columns));
+            }
+            let first_row = lines.count;
+            for row in (first..end).step_by(columns) {
+                lines.push(row..row + columns);
+            }
+            first = end;
+
+            // The total, and then the bits. Each is a range of lines, and a mask for their numbers.
+            bits.push((first_column..first_row, 0));
+            for range in [first_column..first_row, first_row..lines.count] {
+                bits.extend((0..range.len().ilog2()).map(|bit| (range.clone(), 1 << bit)));
+            }
+        }
+
+        let lines = lines.sums();
+        let total = bits.iter().map(|(range, _)| range.len()).sum();
+        let mut totals = Lists::new(adder, &lines, bits.len(), total);
+        for (range, mask) in bits {
+            let first = range.start;
+            totals.push(range.filter(|line| (line - first) & mask == mask));
+        }
+
+        let totals = Wiped(A::export(&totals.sums()));
+        let mut totals = totals.iter().copied();
+        let weighed = |window: &Window| WindowSum {
+            total: totals.next().expect("a total for each window"),
+            bits: Wiped(totals.by_ref().take(window.width - 1).collect()),
         };
-        let mut scratch = Scratch::default();
-        let mut rest = &self.points[..];
-
-        for (index, &size) in self.sizes.iter().enumerate() {
-            let (group, later) = rest.split_at(size as usize);
-            rest = later;
-
-            let has_earlier_sum = size > 0 && sums[index] != F::infinity();
-            if has_earlier_sum {
-                run.points.push(sums[index]);
-            }
-            run.points.extend(group.iter().copied());
-            run.sizes.push(size + u32::from(has_earlier_sum));
-
-            let end = index + 1;
-            if run.points.len() >= POINTS_PER_RUN || end == sums.len() {
-                let start = end - run.sizes.len();
-                run.drain_sums(processor, &mut scratch, &mut sums[start..end]);
-            }
-        }
+        self.windows.iter().map(weighed).collect()
     }
 }
 
-impl<F: PointRepr> Groups<F> {
-    /// Removes all groups, and writes the sum of each to `sums`. Does not change the entries of
-    /// empty groups.
-    pub(super) fn drain_sums(
-        &mut self,
-        processor: F::Processor,
-        scratch: &mut Scratch<F>,
-        sums: &mut [F],
-    ) {
-        while self.sizes.iter().any(|size| *size > 1) {
-            self.halve(processor, scratch);
-        }
-
-        let filled = sums
-            .iter_mut()
-            .zip(self.sizes.drain(..))
-            .filter(|(_, size)| *size > 0);
-        for ((sum, _), point) in filled.zip(self.points.drain(..)) {
-            *sum = point;
-        }
-    }
-
-    /// Adds neighbours in all groups at once, which halves the number of points in each group.
-    fn halve(&mut self, processor: F::Processor, scratch: &mut Scratch<F>) {
-        let Scratch { pairs, points } = scratch;
-        pairs.clear();
-        let sums = self.sizes.iter().map(|size| size.div_ceil(2) as usize);
-        points.resize(sums.sum(), F::infinity());
-
-        let mut from = 0;
-        let mut to = 0;
-        for size in &mut self.sizes {
-            let half = *size / 2;
-            pairs.extend((0..half).map(|at| Pair {
-                from: from + 2 * at,
-                to: to + at,
-            }));
-            if *size % 2 == 1 {
-                // If a group has an odd number of points, its last point has no partner and is
-                // copied.
-                points[(to + half) as usize] = self.points[(from + *size - 1) as usize];
-            }
-            from += *size;
-            *size = size.div_ceil(2);
-            to += *size;
-        }
-
-        F::add_pairs(processor, &self.points, pairs, points);
-        std::mem::swap(&mut self.points, points);
-    }
-}
-
-/// Buffers that [`Groups::halve`] uses again in each call.
-pub(super) struct Scratch<F> {
-    pairs: Vec<Pair>,
-    points: Vec<F>,
-}
-
-impl<F> Default for Scratch<F> {
-    fn default() -> Self {
-        Self {
-            pairs: Vec::new(),
-            points: Vec::new(),
-        }
-    }
-}
-
-/// Computes `1 sums[0] + 2 sums[1] + ...` for each of `count` windows. A window has `2^bits` sums.
-///
-/// The result is the total of all sums, plus `2^b` times the total of the sums with bit `b` set in
-/// their index, for each `b`. For bit 0, these are the sums at odd indexes. Adding neighbours
-/// halves the list and moves the next bit to bit 0. The sums at odd indexes are copied
-/// in each round, and the copies are added up together with the list.
-fn weigh<F: PointRepr>(
-    processor: F::Processor,
-    sums: Vec<F>,
+/// Lists of points to add up. A point may be infinity, or missing.
+struct Lists<'a, A: Adder> {
+    adder: A,
+    points: &'a [A::Point],
+    is_finite: Wiped<bool>,
+    groups: Groups,
     count: usize,
-    bits: usize,
-) -> Vec<WindowSum<F::Curve>> {
-    let mut groups = Groups {
-        points: sums,
-        sizes: vec![1 << bits; count],
-    };
-    let mut scratch = Scratch::default();
+}
 
-    for bit in 0..bits {
-        let half = 1 << (bits - bit - 1);
-        for index in (1..2 * half * count).step_by(2) {
-            groups.points.push(groups.points[index]);
+impl<'a, A: Adder> Lists<'a, A> {
+    /// Creates room for `lists` lists with `total` points in all.
+    fn new(adder: A, points: &'a [A::Point], lists: usize, total: usize) -> Self {
+        Self {
+            adder,
+            points,
+            is_finite: Wiped(points.iter().map(|point| !A::is_infinity(point)).collect()),
+            groups: Groups::with_capacity(lists, total),
+            count: 0,
         }
-        let size = u32::try_from(half).expect("at most 2^14 buckets");
-        groups.sizes.extend(vec![size; count]);
-        groups.halve(processor, &mut scratch);
     }
 
-    // Each group is now one point: the totals of all windows, then their sums for bit 0, then those
-    // for bit 1, and so on.
-    let sums: Vec<_> = groups.points.into_iter().map(F::to_affine).collect();
-    let weighed = |at: usize| WindowSum {
-        total: sums[at],
-        bits: (1..=bits).map(|bit| sums[bit * count + at]).collect(),
-    };
-    (0..count).map(weighed).collect()
+    fn push(&mut self, indices: impl Iterator<Item = usize>) {
+        let finite = indices.filter(|index| self.is_finite.get(*index) == Some(&true));
+        let references = finite.map(|index| Reference::new(index, false));
+        self.groups.push(self.count, references);
+        self.count += 1;
+    }
+
+    fn sums(self) -> Wiped<A::Point> {
+        let mut sums = Wiped(vec![A::INFINITY; self.count]);
+        self.adder.add_groups(self.points, &self.groups, &mut sums);
+        sums
+    }
 }

@@ -5,31 +5,30 @@
 //! k P = k1 P + k2 (lambda P)      lambda P costs one multiplication of a coordinate; k1, k2 below 2^127
 //! ```
 //!
-//! Many products are computed together, on all cores: eight at once if the processor has AVX-512
-//! IFMA (`avx512`), else one after the other (`portable`).
+//! Many products are computed together, on all cores and in all lanes (`ladder`).
 //!
 //! Like `ark-ec`, this code does not run in constant time.
 //!
 //! [GLV]: https://www.iacr.org/archive/crypto2001/21390189.pdf
 
-mod portable;
+mod ladder;
+#[cfg(test)]
+mod tests;
 
 use ark_bn254::Fr;
-use ark_ec::scalar_mul::glv::GLVConfig;
+use ark_ec::AffineRepr;
 use ark_ec::short_weierstrass::Affine;
 use ark_ff::PrimeField;
 use rayon::prelude::*;
 use zeroize::Zeroize;
 
+use crate::affine::Reference;
 #[cfg(target_arch = "x86_64")]
 use crate::avx512::products as avx512;
-use crate::msm::{Backend, Curve};
-
-/// A curve with a GLV endomorphism, which allows splitting a scalar into two short parts, k1 and
-/// k2.
-pub trait Split: Curve + GLVConfig {}
-
-impl<C: Curve + GLVConfig> Split for C {}
+use crate::backend::Backend;
+use crate::group::Group;
+use crate::msm::groups::{Adder, AdderJob, Groups, with_adder};
+use crate::{Curve, Wiped};
 
 /// A scalar, split into k1 and k2 for GLV multiplication in G1 or G2.
 #[derive(Clone, Copy, Zeroize)]
@@ -45,80 +44,109 @@ impl Factor {
     ///
     /// Never: k1 and k2 are below 2^127.
     #[must_use]
-    pub fn new<C: Split>(number: Fr) -> Self {
-        let half = |(positive, half): (bool, Fr)| {
-            // `half` is at most (a + b) / 2. Here a and b are coordinates of the lattice's two
-            // short vectors: one is below 2^127, the other below 2^64.
-            let [low, high @ ..0x8000_0000_0000_0000, 0, 0] = half.into_bigint().0 else {
-                unreachable!("the lattice's short vectors are below 2^127");
-            };
-            (!positive, u128::from(high) << 64 | u128::from(low))
+    pub fn new<C: Curve>(number: Fr) -> Self {
+        let short = |number: Fr| match number.into_bigint().0 {
+            [low, high @ ..0x8000_0000_0000_0000, 0, 0] => {
+                Some(u128::from(high) << 64 | u128::from(low))
+            }
+            _ => None,
         };
+        for (is_negative, magnitude) in [(false, number), (true, -number)] {
+            if let Some(k1) = short(magnitude) {
+                let halves = [(is_negative, k1), (false, 0)];
+                return Self { halves };
+            }
+        }
+
+        // A half is at most (a + b) / 2. Here a and b are coordinates of the lattice's two short
+        // vectors: one is below 2^127, the other below 2^64.
+        let half =
+            |(is_positive, half): (bool, Fr)| (!is_positive, short(half).expect("a short vector"));
         let (first, second) = C::scalar_decomposition(number);
         Self {
             halves: [half(first), half(second)],
         }
     }
 
-    fn is_one(&self) -> bool {
-        let [(negative, first), (_, second)] = self.halves;
-        !negative && first == 1 && second == 0
+    /// Returns the number of bits of k2, and that of k1.
+    fn length(&self) -> [u32; 2] {
+        let [(_, k1), (_, k2)] = self.halves;
+        [k2, k1].map(|half| u128::BITS - half.leading_zeros())
     }
 }
 
-/// Multiplies each point by its scalar. Many products together are faster, because they share
-/// inversions.
-#[must_use]
-pub fn products<C: Split>(pairs: &[(Factor, Affine<C>)]) -> Vec<Affine<C>> {
-    products_with(Backend::best(), pairs)
-}
-
-fn products_with<C: Split>(backend: Backend, pairs: &[(Factor, Affine<C>)]) -> Vec<Affine<C>> {
-    // A product with 1 needs no work.
-    let needs_work = |(factor, _): &&(Factor, Affine<C>)| !factor.is_one();
-    let nontrivial: Vec<&(Factor, Affine<C>)> = pairs.iter().filter(needs_work).collect();
-    let products = match backend {
-        #[cfg(target_arch = "x86_64")]
-        Backend::Ifma(ifma) if nontrivial.len() >= avx512::MIN_PRODUCTS => {
-            in_parts(&nontrivial, avx512::CHUNK_SIZE, |part| {
-                avx512::products(ifma, part)
-            })
-        }
-        _ => in_parts(&nontrivial, portable::CHUNK_SIZE, portable::products),
-    };
-
-    let mut products = products.into_iter();
-    let product = |(factor, point): &(Factor, Affine<C>)| {
-        if !factor.is_one() {
-            products
-                .next()
-                .expect("one product for each remaining pair")
-        } else {
-            *point
-        }
-    };
-    pairs.iter().map(product).collect()
-}
-
-/// Returns the sum and the difference of the two points of each pair. Many pairs together are
-/// faster, because they share inversions.
-#[must_use]
-pub fn sums_and_differences<C: Split>(
-    pairs: &[(Affine<C>, Affine<C>)],
-) -> Vec<(Affine<C>, Affine<C>)> {
-    sums_and_differences_with(Backend::best(), pairs)
-}
-
-fn sums_and_differences_with<C: Split>(
+/// Multiplies each point by its scalar.
+pub(crate) fn products<C: Group>(
     backend: Backend,
-    pairs: &[(Affine<C>, Affine<C>)],
-) -> Vec<(Affine<C>, Affine<C>)> {
-    match backend {
-        Backend::Portable => in_parts(pairs, portable::CHUNK_SIZE, portable::sums_and_differences),
+    pairs: &[(Factor, Affine<C>)],
+) -> Vec<Affine<C>> {
+    // A product with 1 or -1 needs no work. The others are fastest among scalars of their length.
+    let mut products = Vec::with_capacity(pairs.len());
+    let mut work = Vec::new();
+    for (index, (factor, point)) in pairs.iter().enumerate() {
+        let [(is_negative, _), _] = factor.halves;
+        products.push(if is_negative { -*point } else { *point });
+        if factor.length() != [0, 1] && !point.is_zero() {
+            work.push(index);
+        }
+    }
+    work.sort_by_key(|index| {
+        let [k2, k1] = pairs[*index].0.length();
+        if k2 == 0 { k1 } else { u32::MAX }
+    });
+
+    let sorted = Vec::from_iter(work.iter().map(|index| &pairs[*index]));
+    let computed = match backend {
         #[cfg(target_arch = "x86_64")]
-        Backend::Ifma(ifma) => in_parts(pairs, avx512::CHUNK_SIZE, |pairs| {
+        Backend::Ifma(_, ifma) => in_parts(&sorted, avx512::CHUNK_SIZE, |part| {
+            avx512::products(ifma, part)
+        }),
+        _ => in_parts(&sorted, ladder::CHUNK_SIZE, |part| {
+            backend.run(ladder::Products(part))
+        }),
+    };
+    for (index, product) in work.into_iter().zip(computed) {
+        products[index] = product;
+    }
+    products
+}
+
+/// Returns the sum and the difference of the two points of each pair.
+pub(crate) fn sums_and_differences<C: Group>(
+    backend: Backend,
+    pairs: &[[Affine<C>; 2]],
+) -> Vec<[Affine<C>; 2]> {
+    match backend {
+        #[cfg(target_arch = "x86_64")]
+        Backend::Ifma(_, ifma) => in_parts(pairs, avx512::CHUNK_SIZE, |pairs| {
             avx512::sums_and_differences(ifma, pairs)
         }),
+        _ => in_parts(pairs, ladder::CHUNK_SIZE, |pairs| {
+            with_adder(backend, SumsAndDifferences(pairs.as_flattened()))
+        }),
+    }
+}
+
+/// The points of pairs, one pair after the other.
+struct SumsAndDifferences<'a, C: Group>(&'a [Affine<C>]);
+
+impl<C: Group> AdderJob<C> for SumsAndDifferences<'_, C> {
+    type Output = Vec<[Affine<C>; 2]>;
+
+    fn run<A: Adder<Curve = C>>(self, adder: A) -> Self::Output {
+        let mut points = vec![A::INFINITY; self.0.len()];
+        A::import(&mut points, |at| &self.0[at]);
+
+        let mut groups = Groups::with_capacity(points.len(), 2 * points.len());
+        for target in 0..points.len() {
+            let (left, is_difference) = (target / 2 * 2, target % 2 == 1);
+            let terms = [(left, false), (left + 1, is_difference)].into_iter();
+            let finite = terms.filter(|(at, _)| !self.0[*at].is_zero());
+            groups.push(target, finite.map(|(at, sign)| Reference::new(at, sign)));
+        }
+        let mut sums = vec![A::INFINITY; points.len()];
+        adder.add_groups(&points, &groups, &mut sums);
+        A::export(&sums).as_chunks().0.to_vec()
     }
 }
 
@@ -140,21 +168,13 @@ fn in_parts<T: Sync, U: Send>(
     all.par_chunks(size).flat_map_iter(work).collect()
 }
 
-/// Multiplies the point at each index by `number(index)`.
+/// Multiplies the point at each index by `factor(index)`.
 #[must_use]
-pub fn multiply<C: Split>(
+pub fn multiply<C: Curve>(
     points: &[Affine<C>],
-    number: impl Fn(usize) -> Fr + Sync,
+    factor: impl Fn(usize) -> Factor + Sync,
 ) -> Vec<Affine<C>> {
     let pairs = points.par_iter().enumerate();
-    let pairs = pairs.map(|(index, point)| (Factor::new::<C>(number(index)), *point));
-    let mut pairs: Vec<(Factor, Affine<C>)> = pairs.collect();
-    let products = products(&pairs);
-    for (factor, _) in &mut pairs {
-        factor.zeroize();
-    }
-    products
+    let pairs = pairs.map(|(index, point)| (factor(index), *point));
+    C::products(&Wiped(pairs.collect()))
 }
-
-#[cfg(test)]
-mod tests;

@@ -1,5 +1,5 @@
+use ark_ec::CurveGroup;
 use ark_ec::short_weierstrass::Projective;
-use ark_ec::{AffineRepr, CurveGroup};
 use ark_ff::{AdditiveGroup, One, UniformRand, Zero};
 use ark_std::rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha20Rng;
@@ -23,7 +23,7 @@ fn numbers(random: &mut impl Rng) -> Vec<Fr> {
 }
 
 /// Returns random points. Some of them are infinity, equal or opposite.
-fn points<C: Split>(count: usize, random: &mut impl Rng) -> Vec<Affine<C>> {
+fn points<C: Group>(count: usize, random: &mut impl Rng) -> Vec<Affine<C>> {
     let generator = Projective::<C>::from(Affine::generator());
     let point = |index| match index % 6 {
         0 => Projective::zero(),
@@ -35,7 +35,7 @@ fn points<C: Split>(count: usize, random: &mut impl Rng) -> Vec<Affine<C>> {
     Projective::normalize_batch(&points)
 }
 
-fn products_agree<C: Split>(backend: Backend) {
+fn products_agree<C: Group>(backend: Backend) {
     let mut random = ChaCha20Rng::seed_from_u64(1);
     let mut numbers = numbers(&mut random);
     for lambda in [C::LAMBDA, -C::LAMBDA] {
@@ -48,27 +48,27 @@ fn products_agree<C: Split>(backend: Backend) {
     let expected = Projective::normalize_batch(&expected);
     let factors = numbers.iter().map(|number| Factor::new::<C>(*number));
     let pairs: Vec<_> = factors.zip(points).collect();
-    assert!(products_with(backend, &pairs) == expected);
+    assert!(self::products(backend, &pairs) == expected);
     // Test several blocks of eight with a remainder, whole blocks and one product, less than a
     // block, and no product.
     for count in [77, 33, 3, 0] {
-        let products = products_with(backend, &pairs[500..500 + count]);
+        let products = self::products(backend, &pairs[500..500 + count]);
         assert!(products == expected[500..500 + count], "{count}");
     }
 }
 
-fn sums_and_differences_agree<C: Split>(backend: Backend) {
+fn sums_and_differences_agree<C: Group>(backend: Backend) {
     let mut random = ChaCha20Rng::seed_from_u64(2);
     let few = points::<C>(8, &mut random);
-    let with_each = |left: Affine<C>| few.iter().map(move |right| (left, *right));
+    let with_each = |left: Affine<C>| few.iter().map(move |right| [left, *right]);
     let mut pairs: Vec<_> = few.iter().copied().flat_map(with_each).collect();
     pairs.truncate(61);
-    let expected: Vec<_> = pairs
+    let expected: Vec<[Affine<C>; 2]> = pairs
         .iter()
-        .map(|(left, right)| ((*left + right).into(), (*left - right).into()))
+        .map(|[left, right]| [(*left + right).into(), (*left - right).into()])
         .collect();
-    assert!(sums_and_differences_with(backend, &pairs) == expected);
-    assert!(sums_and_differences_with::<C>(backend, &[]).is_empty());
+    assert!(sums_and_differences(backend, &pairs) == expected);
+    assert!(sums_and_differences::<C>(backend, &[]).is_empty());
 }
 
 fn all_agree(backend: Backend) {
@@ -80,27 +80,16 @@ fn all_agree(backend: Backend) {
 
 #[test]
 fn point_arithmetic_matches_arkworks() {
-    all_agree(Backend::Portable);
-}
-
-#[test]
-fn avx512_point_arithmetic_matches_arkworks() {
-    if Backend::best() == Backend::Portable {
-        // Write to standard error directly: the test runner hides the captured output of tests that
-        // pass.
-        let line = b"SKIPPED: this processor has no AVX-512 IFMA: products of points\n";
-        std::io::Write::write_all(&mut std::io::stderr(), line)
-            .expect("standard error is writable");
-        return;
-    }
-    all_agree(Backend::best());
+    Backend::available().into_iter().for_each(all_agree);
 }
 
 #[test]
 fn every_point_is_multiplied_by_its_own_scalar() {
     let mut random = ChaCha20Rng::seed_from_u64(3);
     let points = points::<ark_bn254::g1::Config>(300, &mut random);
-    let products = multiply(&points, |index| Fr::from(index as u64));
+    let products = multiply(&points, |index| {
+        Factor::new::<ark_bn254::g1::Config>(Fr::from(index as u64))
+    });
     for (index, (point, product)) in points.iter().zip(products).enumerate() {
         assert_eq!(product, *point * Fr::from(index as u64), "{index}");
     }

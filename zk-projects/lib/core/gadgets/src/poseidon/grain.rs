@@ -13,16 +13,26 @@ const NUMBER_BITS: u32 = 254;
 /// The shift register: bit 0 is the oldest.
 pub(super) struct Grain {
     state: u128,
+    /// Output bits that are not used yet, the oldest highest, and their number.
+    output: u64,
+    count: u32,
 }
 
 impl Grain {
     const LENGTH: u32 = 80;
     /// Number of bits that are discarded after the register is filled.
-    const WARM_UP_STEPS: u32 = 160;
+    const WARM_UP_BITS: u32 = 160;
+    /// Number of raw bits of one step. None depends on another, because the last tap is 18 bits
+    /// from the register's end.
+    const STEP: u32 = 16;
 
     /// Creates the generator for a permutation of `width` field elements.
     pub(super) fn new(width: u32, full_rounds: u32, partial_rounds: u32) -> Self {
-        let mut grain = Self { state: 0 };
+        let mut grain = Self {
+            state: 0,
+            output: 0,
+            count: 0,
+        };
         let mut position = 0;
         // Each field is a value and its number of bits. The highest bit enters first.
         let fields = [
@@ -41,35 +51,41 @@ impl Grain {
             }
         }
 
-        for _ in 0..Self::WARM_UP_STEPS {
+        for _ in 0..Self::WARM_UP_BITS / Self::STEP {
             grain.step();
         }
         grain
     }
 
-    fn step(&mut self) -> bool {
-        let tap = |at: u32| self.state >> at;
-        let new = (tap(62) ^ tap(51) ^ tap(38) ^ tap(23) ^ tap(13) ^ tap(0)) & 1;
-        self.state = self.state >> 1 | new << (Self::LENGTH - 1);
-        new == 1
+    /// Returns the next raw bits, the oldest lowest.
+    fn step(&mut self) -> u16 {
+        let tap = |at: u32| (self.state >> at) as u16;
+        let new = tap(62) ^ tap(51) ^ tap(38) ^ tap(23) ^ tap(13) ^ tap(0);
+        self.state = self.state >> Self::STEP | u128::from(new) << (Self::LENGTH - Self::STEP);
+        new
     }
 
-    /// Returns the next output bit. Reads raw bits in pairs until the first bit of a pair is 1, and
-    /// returns the second bit of this pair.
-    fn bit(&mut self) -> bool {
-        loop {
-            let is_kept = self.step();
-            let bit = self.step();
-            if is_kept {
-                return bit;
+    /// Returns up to 32 output bits. Raw bits come in pairs: if the first one is 1, the second one
+    /// is an output.
+    fn take(&mut self, count: u32) -> u64 {
+        while self.count < count {
+            let raw = self.step();
+            for pair in (0..Self::STEP).step_by(2) {
+                let is_kept = u32::from(raw >> pair & 1);
+                self.output =
+                    self.output << is_kept | u64::from(u32::from(raw) >> (pair + 1) & is_kept);
+                self.count += is_kept;
             }
         }
+        self.count -= count;
+        self.output >> self.count & ((1 << count) - 1)
     }
 
     fn bits(&mut self) -> BigInt<4> {
         let mut number = BigInt([0; 4]);
-        for position in (0..NUMBER_BITS).rev() {
-            number.0[position as usize / 64] |= u64::from(self.bit()) << (position % 64);
+        for (at, word) in (0..4).zip(&mut number.0).rev() {
+            let high = self.take((NUMBER_BITS - 64 * at - 32).min(32));
+            *word = high << 32 | self.take(32);
         }
         number
     }

@@ -17,7 +17,8 @@
 //! A partial round then costs `2 width - 1` multiplications instead of `width^2`.
 
 use ark_bn254::Fr;
-use ark_ff::{AdditiveGroup, Field};
+use ark_ff::AdditiveGroup;
+use bn254::field::Arithmetic;
 
 use super::grain::Grain;
 
@@ -97,7 +98,7 @@ fn cauchy(width: usize, grain: &mut Grain) -> Dense {
         let (xs, ys) = numbers.split_at(width);
         let row = |x: &Fr| {
             ys.iter()
-                .map(|y| (*x + y).inverse())
+                .map(|y| (*x + y).inverted())
                 .collect::<Option<Vec<Fr>>>()
         };
         let distinct = (1..numbers.len()).all(|i| !numbers[..i].contains(&numbers[i]));
@@ -148,7 +149,9 @@ fn sparse_matrices(matrix: &Dense, partial_rounds: usize) -> (Dense, Vec<Sparse>
 }
 
 pub(super) fn dot(a: &[Fr], b: &[Fr]) -> Fr {
-    a.iter().zip(b).fold(Fr::ZERO, |sum, (a, b)| sum + *a * b)
+    a.iter()
+        .zip(b)
+        .fold(Fr::ZERO, |sum, (a, b)| sum.plus(&a.times(b)))
 }
 
 fn row_times(row: &[Fr], matrix: &[Vec<Fr>]) -> Vec<Fr> {
@@ -174,7 +177,7 @@ fn inverse(mut matrix: Dense) -> Dense {
             pivot,
             found.expect("parts of products of Cauchy matrices are invertible"),
         );
-        let scale = matrix[pivot][pivot].inverse().expect("not zero");
+        let scale = matrix[pivot][pivot].inverted().expect("not zero");
         for number in &mut matrix[pivot] {
             *number *= scale;
         }

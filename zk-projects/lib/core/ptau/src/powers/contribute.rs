@@ -14,8 +14,9 @@ use crate::ceremony::{
 use crate::random;
 use crate::source::Source;
 use crate::{List, MAX_POWER, MIN_POWER, Powers, PowersContribution, SecretProof};
+use bn254::Curve;
 use bn254::curve::Point;
-use bn254::multiply::{Split, multiply};
+use bn254::multiply::{Factor, multiply};
 
 // The byte that is hashed into a proof of knowledge, so that it is valid for only one secret.
 const TAU_TAG: u8 = 0;
@@ -160,12 +161,12 @@ pub(super) fn apply(
 }
 
 /// Multiplies the i-th point with `first * ratio^i`.
-fn times_powers<C: Split>(
+fn times_powers<C: Curve>(
     points: &mut [ark_ec::short_weierstrass::Affine<C>],
     first: &Fr,
     ratio: &Fr,
 ) {
-    const CHUNK: usize = 1 << 10;
+    const CHUNK: usize = 1 << 15;
     for (index, chunk) in points.chunks_mut(CHUNK).enumerate() {
         let first = Zeroizing::new(*first * ratio.pow([(index * CHUNK) as u64]));
         // Reserve the full capacity at once: a vector that grows would leave copies of secrets in
@@ -174,7 +175,7 @@ fn times_powers<C: Split>(
         let all = std::iter::successors(Some(*first), |power| Some(*power * ratio));
         powers.extend(all.take(chunk.len()));
 
-        let products = multiply(chunk, |index| -> Fr { powers[index] });
+        let products = multiply(chunk, |index| Factor::new::<C>(powers[index]));
         chunk.copy_from_slice(&products);
     }
 }

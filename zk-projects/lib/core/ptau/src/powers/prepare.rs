@@ -32,8 +32,9 @@ use crate::binary::FormatError;
 use crate::ceremony::Progress;
 use crate::elements::write_points;
 use crate::{List, Ptau};
+use bn254::Curve;
 use bn254::curve::Point;
-use bn254::multiply::{Factor, Split, products, sums_and_differences};
+use bn254::multiply::Factor;
 
 /// An error from [`prepare`].
 #[derive(Debug, thiserror::Error)]
@@ -66,7 +67,7 @@ pub fn prepare(
     })
 }
 
-fn write_list<C: Split>(
+fn write_list<C: Curve>(
     ptau: &Ptau<'_>,
     list: List,
     out: &mut impl Write,
@@ -96,7 +97,7 @@ where
 }
 
 /// The data from which the Lagrange points of one list are computed, for domains of all sizes.
-struct Transform<C: Split> {
+struct Transform<C: Curve> {
     largest_log2: u32,
     /// The powers, each divided by the size of the largest domain. In G1, this domain needs one
     /// more power of tau than the file has, so the list is padded with the identity.
@@ -106,7 +107,7 @@ struct Transform<C: Split> {
     factors: Vec<Factor>,
 }
 
-impl<C: Split> Transform<C> {
+impl<C: Curve> Transform<C> {
     fn new(largest_log2: u32, powers: &[Affine<C>]) -> Self {
         let size = 1_u64 << largest_log2;
         let inverse = |number: Fr| {
@@ -123,7 +124,7 @@ impl<C: Split> Transform<C> {
         let pairs: Vec<_> = powers.iter().map(|power| (inverse_size, *power)).collect();
         Self {
             largest_log2,
-            divided: products(&pairs),
+            divided: C::products(&pairs),
             factors: factors
                 .map(|index| Factor::new::<C>(inverse_root.pow([index])))
                 .collect(),
@@ -156,13 +157,13 @@ impl<C: Split> Transform<C> {
         let stride = self.factors.len() >> level;
         let (low, high) = points.split_at(points.len() / 2);
         let factors = (0..high.len()).map(|index| self.factors[index % length * stride]);
-        let high = products(&factors.zip(high.iter().copied()).collect::<Vec<_>>());
-        let pairs: Vec<_> = low.iter().copied().zip(high).collect();
+        let high = C::products(&factors.zip(high.iter().copied()).collect::<Vec<_>>());
+        let pairs: Vec<_> = low.iter().copied().zip(high).map(Into::into).collect();
 
         let mut next = Vec::with_capacity(points.len());
-        for both in sums_and_differences(&pairs).chunks(length) {
-            next.extend(both.iter().map(|(sum, _)| *sum));
-            next.extend(both.iter().map(|(_, difference)| *difference));
+        for both in C::sums_and_differences(&pairs).chunks(length) {
+            next.extend(both.iter().map(|[sum, _]| *sum));
+            next.extend(both.iter().map(|[_, difference]| *difference));
         }
         next
     }

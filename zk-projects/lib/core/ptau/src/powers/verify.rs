@@ -32,9 +32,9 @@ use crate::ceremony::{CeremonyError, Progress, beacon_secrets};
 use crate::ratio::{have_small_ratio, same_ratio, weights};
 use crate::source::Source;
 use crate::{List, Powers, PowersContribution, Ptau, SecretProof};
+use bn254::Curve;
 use bn254::curve::Point;
 use bn254::msm::msm;
-use bn254::multiply::Split;
 
 /// Reasons why powers of tau fail verification.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -447,7 +447,7 @@ fn verify_list(
 
 /// Returns two sums with the same random factors: one over all points except the last, one over all
 /// points except the first. In a list of powers of tau, the ratio of the two sums is tau.
-fn shifted_sums<C: Split>(
+fn shifted_sums<C: Curve>(
     points: &[Affine<C>],
     random: &mut dyn CryptoRngCore,
 ) -> (Affine<C>, Affine<C>) {
@@ -487,7 +487,7 @@ fn next_power(
 
 /// Checks the Lagrange points of all domains. Evaluates random polynomials at tau twice, from the
 /// powers and from the Lagrange points, and compares the results.
-fn verify_lagrange<C: Split>(
+fn verify_lagrange<C: Curve>(
     ptau: &Ptau<'_>,
     list: List,
     powers: &[Affine<C>],

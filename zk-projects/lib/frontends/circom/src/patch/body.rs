@@ -3,7 +3,8 @@
 //! circom keeps even loop counters and indexes in field elements, and a call of a native function
 //! costs as much as 40 instructions. So three kinds of code avoid such calls:
 //!
-//! - Copies, comparisons, sums and products get an inline fast path for short operands.
+//! - Copies, comparisons, sums, products and bitwise operators get an inline fast path for short
+//!   operands. Short constants become immediates.
 //! - A sequence of constants that initialises variables becomes one [`Initializer`].
 //! - A loop that copies an array becomes one `memory.copy`.
 //!
@@ -15,7 +16,7 @@ use std::mem;
 use wasm_encoder::{BlockType, Encode, InstructionSink, MemArg, ValType};
 use wasmparser::{FunctionBody, Operator};
 
-use super::{Functions, Reader, append};
+use super::{Constants, Functions, Reader, append};
 use crate::element::{ELEMENT_BYTES, FLAGS_OFFSET};
 use crate::native::{Assignment, Initializer, NATIVE, Native};
 
@@ -24,6 +25,10 @@ const MIN_INITIALIZER: usize = 6;
 /// Factor by which a function may grow. Valid code stays below it, because it must push each
 /// operand.
 const MAX_GROWTH: usize = 16;
+/// The largest short value.
+const MAX_SHORT: i64 = i32::MAX as i64;
+/// Number of added locals of type `i64`: for a result and two operands.
+const WIDE_LOCALS: u32 = 3;
 /// The size of an element, as an operand.
 const ELEMENT: i32 = ELEMENT_BYTES as i32;
 
@@ -33,6 +38,7 @@ pub(super) fn rewrite(
     body: &FunctionBody<'_>,
     parameters: u32,
     functions: &Functions,
+    constants: &Constants<'_>,
     initializers: &mut Vec<Initializer>,
 ) -> Option<Vec<u8>> {
     let mut locals = parameters;
@@ -48,6 +54,7 @@ pub(super) fn rewrite(
 
     let mut rewriter = Rewriter {
         functions,
+        constants,
         initializers,
         code: Vec::new(),
         stack: Vec::new(),
@@ -64,7 +71,11 @@ pub(super) fn rewrite(
         }
     }
 
-    let added = [(1, ValType::I64), (rewriter.temporaries, ValType::I32)].map(|(count, kind)| {
+    let added = [
+        (WIDE_LOCALS, ValType::I64),
+        (rewriter.temporaries, ValType::I32),
+    ]
+    .map(|(count, kind)| {
         let mut declaration = Vec::new();
         count.encode(&mut declaration);
         kind.encode(&mut declaration);
@@ -131,6 +142,7 @@ impl Value {
 
 struct Rewriter<'a> {
     functions: &'a Functions,
+    constants: &'a Constants<'a>,
     initializers: &'a mut Vec<Initializer>,
     code: Vec<u8>,
     /// The top of the operand stack. The values below it are on WebAssembly's own stack.
@@ -138,7 +150,7 @@ struct Rewriter<'a> {
     /// Assignments that are not emitted yet, and the local with the address of their stack frame.
     assignments: Initializer,
     frame: u32,
-    /// An added local of type `i64`. The temporaries, of type `i32`, follow it.
+    /// The first added local of type `i64`. The temporaries, of type `i32`, follow the last.
     wide_local: u32,
     /// Number of the temporaries to which `stack` may refer.
     live_temporaries: u32,
@@ -151,6 +163,11 @@ impl Rewriter<'_> {
     fn step(&mut self, reader: &mut Reader<'_>) -> Option<()> {
         if self.stack.is_empty() && self.assignments.is_empty() {
             self.live_temporaries = 0;
+        }
+
+        if let Some([target, source]) = constant_assignment(reader, self.functions.copy) {
+            self.copy(target, source);
+            return Some(());
         }
 
         let (operator, bytes) = reader.next_operator()?;
@@ -204,7 +221,7 @@ impl Rewriter<'_> {
     fn new_temporary(&mut self) -> u32 {
         self.live_temporaries += 1;
         self.temporaries = self.temporaries.max(self.live_temporaries);
-        self.wide_local + self.live_temporaries
+        self.wide_local + WIDE_LOCALS - 1 + self.live_temporaries
     }
 
     /// Moves the top of WebAssembly's stack into a temporary.
@@ -253,7 +270,8 @@ impl Rewriter<'_> {
 
     fn call(&mut self, index: u32) {
         if index == self.functions.copy {
-            return self.copy();
+            let [target, source] = self.operands();
+            return self.copy(target, source);
         }
         let Some(&position) = self.functions.replaced.get(&index) else {
             let index = self.functions.renumbered(index);
@@ -277,8 +295,7 @@ impl Rewriter<'_> {
         }
     }
 
-    fn copy(&mut self) {
-        let [target, source] = self.operands();
+    fn copy(&mut self, target: Value, source: Value) {
         let (Some(frame), None) = (target.local, source.local) else {
             self.sink();
             return self.inline_copy(target, source);
@@ -294,9 +311,24 @@ impl Rewriter<'_> {
         });
     }
 
+    /// Returns the first 8 bytes that the element at this address could have, if it is a short
+    /// constant.
+    fn immediate(&self, element: Value) -> Option<i64> {
+        let address = element.local.is_none().then_some(element.offset)?;
+        let short = self.constants.short_at(address.cast_unsigned())?;
+        Some(short.into())
+    }
+
     /// Copies only the first 8 bytes of a short element.
     fn inline_copy(&mut self, target: Value, source: Value) {
+        let immediate = self.immediate(source);
         let code = &mut InstructionSink::new(&mut self.code);
+        if let Some(immediate) = immediate {
+            let header = target.address(0, code);
+            code.i64_const(immediate).i64_store(header);
+            return;
+        }
+
         let header = source.address(0, code);
         code.i64_load(header).local_set(self.wide_local);
         let header = target.address(0, code);
@@ -333,23 +365,33 @@ impl Rewriter<'_> {
     fn binary(&mut self, name: &str, function: u32) {
         let [result, a, b] = self.operands();
         let value = self.wide_local;
+        let immediates =
+            [a, b].map(|operand| self.immediate(operand).filter(|it| *it <= MAX_SHORT));
         let code = &mut self.sink();
         let Some(instruction) = short_operator(name) else {
             return call_with(&[result, a, b], function, code);
         };
 
-        // A branch to the inner block takes the slow path.
+        // The first 8 bytes of an element are its value if they are at most `MAX_SHORT`. Otherwise,
+        // or for another result, a branch to the inner block takes the slow path.
         code.block(BlockType::Empty).block(BlockType::Empty);
-        a.load_flags(code);
-        b.load_flags(code);
-        code.i32_or().i32_const(0).i32_lt_s().br_if(0);
-
-        for operand in [a, b] {
-            let short = operand.address(0, code);
-            code.i64_load32_s(short);
+        let operands = [(a, immediates[0], value + 1), (b, immediates[1], value + 2)];
+        for (operand, immediate, local) in operands {
+            if let Some(immediate) = immediate {
+                code.i64_const(immediate);
+            } else {
+                let header = operand.address(0, code);
+                code.i64_load(header).local_tee(local);
+            }
         }
         instruction(code).local_tee(value);
-        code.i64_const(i32::MAX.into()).i64_gt_u().br_if(0);
+        for (_, _, local) in operands
+            .iter()
+            .filter(|(_, immediate, _)| immediate.is_none())
+        {
+            code.local_get(*local).i64_or();
+        }
+        code.i64_const(MAX_SHORT).i64_gt_u().br_if(0);
 
         // The upper half of the value is 0, and clears the flags.
         let header = result.address(0, code);
@@ -422,16 +464,77 @@ impl Rewriter<'_> {
     }
 }
 
+/// Skips the code of `variable = constant` if it comes next, and returns both addresses. Tables of
+/// constants consist of it, and its bytes are read several times as fast as its operators.
+#[inline]
+fn constant_assignment(reader: &mut Reader<'_>, copy: u32) -> Option<[Value; 2]> {
+    const I32_CONST: u8 = 0x41;
+    const I32_MUL: u8 = 0x6c;
+    const I32_ADD: u8 = 0x6a;
+    const LOCAL_GET: u8 = 0x20;
+    const CALL: u8 = 0x10;
+    const ELEMENT_SIZE: u8 = ELEMENT_BYTES as u8;
+
+    let [I32_CONST, rest @ ..] = reader.rest else {
+        return None;
+    };
+    let (
+        variable,
+        [
+            I32_CONST,
+            ELEMENT_SIZE,
+            I32_MUL,
+            LOCAL_GET,
+            frame @ ..0x80,
+            I32_ADD,
+            I32_CONST,
+            rest @ ..,
+        ],
+    ) = positive(rest)?
+    else {
+        return None;
+    };
+    let (constant, [CALL, function @ ..0x80, rest @ ..]) = positive(rest)? else {
+        return None;
+    };
+    if u32::from(*function) != copy {
+        return None;
+    }
+
+    reader.rest = rest;
+    let target = Value {
+        local: Some((*frame).into()),
+        offset: variable.wrapping_mul(ELEMENT),
+    };
+    Some([target, Value::constant(constant)])
+}
+
+/// Splits off a signed LEB128 number, if it is not negative and has at most four bytes.
+#[inline]
+fn positive(bytes: &[u8]) -> Option<(i32, &[u8])> {
+    let mut number = 0;
+    for (at, byte) in bytes.iter().take(4).enumerate() {
+        number |= i32::from(byte & 0x7f) << (7 * at);
+        if *byte < 0x80 {
+            return (*byte < 0x40).then(|| (number, &bytes[at + 1..]));
+        }
+    }
+    None
+}
+
 /// Emits an instruction that takes two operands.
 type Instruction = for<'a, 'b> fn(&'a mut InstructionSink<'b>) -> &'a mut InstructionSink<'b>;
 
-/// Returns the instruction that computes an operator for two short operands, all as `i64`. Its
-/// result is valid if it is a non-negative `i32`.
+/// Returns the instruction that computes an operator for two non-negative short operands, all as
+/// `i64`. Its result is valid if it is a non-negative `i32`.
 fn short_operator(name: &str) -> Option<Instruction> {
     Some(match name {
         "Fr_add" => |code| code.i64_add(),
         "Fr_sub" => |code| code.i64_sub(),
         "Fr_mul" => |code| code.i64_mul(),
+        "Fr_band" => |code| code.i64_and(),
+        "Fr_bor" => |code| code.i64_or(),
+        "Fr_bxor" => |code| code.i64_xor(),
         "Fr_eq" => |code| code.i64_eq().i64_extend_i32_u(),
         "Fr_neq" => |code| code.i64_ne().i64_extend_i32_u(),
         "Fr_lt" => |code| code.i64_lt_s().i64_extend_i32_u(),

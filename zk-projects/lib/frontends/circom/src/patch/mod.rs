@@ -7,8 +7,10 @@
 //! A generator with any other library, or without the names of its functions, runs unchanged.
 
 mod body;
+mod constants;
 #[cfg(test)]
 mod tests;
+mod wires;
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -25,6 +27,10 @@ use wasmparser::{
 
 use super::names::function_names;
 use super::native::{INITIALIZE, Initializer, MODULE, NATIVE, Native};
+use constants::Constants;
+use wires::GET_WITNESS;
+
+pub(super) use wires::WireTable;
 
 /// The first and the last function of the library.
 const LIBRARY_FIRST: &str = "Fr_int_copy";
@@ -44,6 +50,7 @@ pub(super) struct Patched {
     /// The module, which is not validated.
     pub(super) wasm: Vec<u8>,
     pub(super) initializers: Vec<Initializer>,
+    pub(super) wires: Option<WireTable>,
 }
 
 /// The indexes of a generator's functions, before and after the patch.
@@ -54,6 +61,8 @@ struct Functions {
     library: RangeInclusive<u32>,
     /// Original index of [`COPY`].
     copy: u32,
+    /// Original index of [`GET_WITNESS`].
+    get_witness: u32,
     /// The position in [`NATIVE`] of each replaced function, by its original index.
     replaced: BTreeMap<u32, usize>,
 }
@@ -70,6 +79,7 @@ impl Functions {
             imported: 0,
             library: index_of(LIBRARY_FIRST)?..=index_of(LIBRARY_LAST)?,
             copy: index_of(COPY)?,
+            get_witness: index_of(GET_WITNESS)?,
             replaced: replaced.collect::<Option<_>>()?,
         })
     }
@@ -97,6 +107,7 @@ impl Functions {
 /// Patches the generator `wasm`. Returns `None` if it is malformed, or its library is unknown.
 pub(super) fn patch(wasm: &[u8]) -> Option<Patched> {
     let mut functions = Functions::find(wasm)?;
+    let constants = Constants::find(wasm).unwrap_or_default();
 
     // The number of parameters of each type, and then of each function with a body.
     let mut types = Vec::new();
@@ -104,6 +115,7 @@ pub(super) fn patch(wasm: &[u8]) -> Option<Patched> {
 
     let mut module = wasm_encoder::Module::new();
     let mut initializers = Vec::new();
+    let mut wires = None;
     for payload in Parser::new(0).parse_all(wasm) {
         let payload = payload.ok()?;
         let Some((id, range)) = payload.as_section() else {
@@ -146,9 +158,18 @@ pub(super) fn patch(wasm: &[u8]) -> Option<Patched> {
                     return None;
                 }
 
+                let get_witness = functions.get_witness.checked_sub(functions.imported)?;
+                wires = WireTable::find(bodies.get(get_witness as usize)?);
+
                 let mut code = CodeSection::new();
                 for (body, count) in bodies.iter().zip(&parameters) {
-                    code.raw(&body::rewrite(body, *count, &functions, &mut initializers)?);
+                    code.raw(&body::rewrite(
+                        body,
+                        *count,
+                        &functions,
+                        &constants,
+                        &mut initializers,
+                    )?);
                 }
                 module.section(&code);
             }
@@ -161,6 +182,7 @@ pub(super) fn patch(wasm: &[u8]) -> Option<Patched> {
     Some(Patched {
         wasm: module.finish(),
         initializers,
+        wires,
     })
 }
 

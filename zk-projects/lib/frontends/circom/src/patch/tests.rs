@@ -26,10 +26,11 @@ const B: u32 = 60_080;
 type Stored = [u8; ELEMENT_BYTES];
 
 fn patched(wasm: &[u8]) -> Calculator {
-    let Patched { wasm, initializers } = patch(wasm).expect("the library is known");
+    let patched = patch(wasm).expect("the library is known");
     Calculator {
-        initializers: initializers.into(),
-        ..unpatched(&wasm)
+        initializers: patched.initializers.into(),
+        wires: Some(patched.wires.expect("getWitness is known")),
+        ..unpatched(&patched.wasm)
     }
 }
 
@@ -37,6 +38,7 @@ fn unpatched(wasm: &[u8]) -> Calculator {
     Calculator {
         module: Module::new(&Engine::default(), wasm).expect("the module is valid"),
         initializers: Arc::default(),
+        wires: None,
         is_patched: false,
         limits: Limits::default(),
         signals: Vec::new(),
@@ -224,7 +226,9 @@ fn generators_of_old_releases_are_patched_too() {
 
 #[test]
 fn initialisations_and_array_copies_are_recognised() {
-    let Patched { wasm, initializers } = patch(LANGUAGE).unwrap();
+    let Patched {
+        wasm, initializers, ..
+    } = patch(LANGUAGE).unwrap();
     assert!(initializers.iter().any(|list| list.len() >= 10));
 
     // Only the copy of an array has a length that is not a constant.

@@ -1,0 +1,423 @@
+//! The FFTs of a Groth16 prover: from the values of A(X) and B(X) on a domain of n roots of unity
+//! to those of `A(X) B(X) - C(X)` on its odd coset, where C equals A B on the domain.
+//!
+//! A transform is a tree of remainders. The remainder of a polynomial modulo `X^2h - t^2` has the
+//! halves `low + X^h high`. A block of h *butterflies* turns it into the remainders modulo `X^h -
+//! t` and `X^h + t`, which are `low + t high` and `low - t high`. The leaves are the polynomial's
+//! values, in bit-reversed order. All butterflies of a block have the same *twiddle factor* t, for
+//! A, B and C, so it pays to [prepare](PrimeLanes::prepare) it.
+//!
+//! With k lanes, lane l holds the rows that are l modulo k. They form a tree of their own, below
+//! the remainder modulo `X^(n/k) - w^(l n/k)`. Only the step from the domain's k remainders to
+//! those of the coset mixes the lanes.
+//!
+//! ```text
+//!   values on the domain  --inverse-->  k remainders  --mix-->  k remainders  --forward-->  values on the coset
+//! ```
+
+use ark_bn254::Fr;
+use ark_ff::{FftField, Field};
+use rayon::prelude::*;
+
+use crate::Wiped;
+use crate::backend::{Backend, Job};
+use crate::field::Arithmetic;
+use crate::lanes::simd::{MAX_LANES, Simd, prefetch};
+use crate::lanes::{Engine, PrimeLanes};
+use crate::scalar::Scalar;
+
+/// Number of vectors that one thread processes at a time.
+const VECTORS_PER_TASK: usize = 1 << 8;
+
+/// The values of A and of B on the domain, each times `scale`.
+pub struct Rows {
+    /// The values of A. Their number is a power of two, up to 2^27.
+    pub a: Wiped<Fr>,
+    /// As many values of B.
+    pub b: Wiped<Fr>,
+    /// A factor that is not zero.
+    pub scale: Fr,
+}
+
+impl Rows {
+    /// Returns the values of `A(X) B(X) - C(X)` on the coset: the 2n-th roots of unity that are not
+    /// n-th roots.
+    ///
+    /// # Panics
+    ///
+    /// If the fields are not as documented.
+    #[must_use]
+    pub fn quotient(self) -> Wiped<Scalar> {
+        self.quotient_with(Backend::current())
+    }
+
+    fn quotient_with(self, backend: Backend) -> Wiped<Scalar> {
+        assert!(self.a.len().is_power_of_two() && self.a.len() == self.b.len());
+        match self.a.len() {
+            ..MAX_LANES => Backend::SINGLE_LANE.run(self),
+            _ => backend.run(self),
+        }
+    }
+}
+
+impl Job for Rows {
+    type Output = Wiped<Scalar>;
+
+    fn run<E: Engine>(self) -> Wiped<Scalar> {
+        type Vector<E> = <E as Engine>::Lanes<Fr>;
+        let n = self.a.len() as u64;
+        let shift = Fr::get_root_of_unity(2 * n).expect("at most 2^27 rows");
+        let root = shift.square();
+        let scale = self.scale.square();
+
+        let mut values = load::<Vector<E>>(self);
+        let count = values.len();
+        let factor = &mut Vector::<E>::zero_factor();
+        let inverse = Tree::<Vector<E>>::new(root.pow([n - 1]), Fr::ONE, count);
+        inverse.transform::<false>(&mut values, Block::ROOT, factor);
+        mix::<Vector<E>>(&mut values, shift);
+        let forward = Tree::<Vector<E>>::new(root, shift, count);
+        forward.transform::<true>(&mut values, Block::ROOT, factor);
+        store::<Vector<E>>(&values, scale)
+    }
+}
+
+/// Neighbouring rows of A, B and C.
+type Values<L> = [<L as PrimeLanes>::Compact; 3];
+
+/// Reverses the bits of `index` modulo `count`, a power of two.
+fn bit_reversed(index: usize, count: usize) -> usize {
+    let unused = usize::BITS - count.ilog2();
+    index.reverse_bits().unbounded_shr(unused)
+}
+
+/// Returns the leaves of the domain, as `(1.2 p, load 1)`.
+fn load<L: PrimeLanes<Field = Fr>>(Rows { a, b, .. }: Rows) -> Wiped<Values<L>> {
+    let count = a.len() / L::LANES;
+    let leaves = (0..count).into_par_iter().with_min_len(VECTORS_PER_TASK);
+    let leaves = leaves.map(|index| {
+        let first = bit_reversed(index, count) * L::LANES;
+        L::Vector::run(
+            #[inline(always)]
+            || {
+                let a = L::import(|lane| &a[first + lane]);
+                let b = L::import(|lane| &b[first + lane]);
+                [a.compact(), b.compact(), a.times(&b).compact()]
+            },
+        )
+    });
+    Wiped(leaves.collect())
+}
+
+/// Returns `(A B - C) / scale` for the leaves of the coset, which are `(56 p, load 4)`.
+fn store<L: PrimeLanes<Field = Fr>>(values: &[Values<L>], scale: Fr) -> Wiped<Scalar> {
+    // This factor also removes the Montgomery factor, so an element's words are the integer.
+    let factor = Fr::new_unchecked(1_u64.into()) / scale;
+    let mut scalars = Wiped(vec![Scalar::default(); values.len() * L::LANES]);
+    let tasks = scalars.par_chunks_mut(VECTORS_PER_TASK * L::LANES);
+    tasks.enumerate().for_each(|(task, scalars)| {
+        L::Vector::run(
+            #[inline(always)]
+            || {
+                let factor = L::splat(&factor);
+                for (at, scalars) in scalars.chunks_mut(L::LANES).enumerate() {
+                    let leaf =
+                        |at| &values[bit_reversed(task * VECTORS_PER_TASK + at, values.len())];
+                    prefetch(leaf(at + 2));
+                    let [a, b, c] = leaf(at);
+                    let product = L::expand(a).reduce().times(&L::expand(b).reduce());
+                    // The difference is (3.2 p, load 3).
+                    let difference = product.sub::<2, 1>(&L::expand(c).reduce());
+                    difference.times(&factor).export(|lane, element| {
+                        scalars[lane] = Scalar::from_integer(element.0);
+                    });
+                }
+            },
+        );
+    });
+    scalars
+}
+
+/// Turns the remainders of the domain, each times n / k, into those of the coset. `shift` is the
+/// coset's first point. Takes `(1.2 p, load 1)`, and gives `(1.01 p, load 1)`.
+fn mix<L: PrimeLanes<Field = Fr>>(values: &mut [Values<L>], shift: Fr) {
+    // Write the polynomial as the sum of `X^(j n/k) p_j`, and g for `shift^(n/k)`. Remainder l of
+    // the domain is the sum of `g^(2 l j) p_j`, and that of the coset the sum of `g^((2 l + 1) j)
+    // p_j`. An inverse transform of size k gives the p_j, and so a matrix. These are half its
+    // entries.
+    let k = L::LANES;
+    let g = shift.pow([values.len() as u64]);
+    let scale = Fr::ONE / Fr::from((2 * values.len() * k) as u64);
+    let entry = |distance: usize| {
+        let step = g.pow([2 * distance as u64 + 1]);
+        powers(step).take(k).sum::<Fr>() * scale
+    };
+    let entries = Vec::from_iter((0..k).map(entry));
+
+    // The entry depends only on the distance of two lanes. So the lanes l and l + k/2 of the result
+    // are P + M and P - M, where P needs only the sums of such pairs of lanes, and M only their
+    // differences. The lower lanes compute M, and the upper ones -P.
+    let half = k.div_ceil(2);
+    let column = |from: usize| {
+        let entry = |to: usize| entries[(k + to - from) % k];
+        let lanes = Vec::from_iter((0..k).map(|to| match k {
+            1 => entry(0) + entry(0),
+            _ if to < half => entry(to) - entry(to + half),
+            _ => entry(to) + entry(to + half),
+        }));
+        let mut factor = L::zero_factor();
+        L::Vector::run(
+            #[inline(always)]
+            || L::import(|to| &lanes[to]).prepare(&mut factor),
+        );
+        factor
+    };
+    let columns = Vec::from_iter((0..half).map(column));
+    let upper = std::array::from_fn(|lane| u64::from(lane >= half).wrapping_neg());
+
+    let tasks = values.as_flattened_mut().par_chunks_mut(VECTORS_PER_TASK);
+    tasks.for_each(|values| {
+        L::Vector::run(
+            #[inline(always)]
+            || {
+                for compact in values {
+                    let value = L::expand(compact);
+                    *compact = mix_lanes(&value, &columns, L::Vector::load(&upper)).compact();
+                }
+            },
+        );
+    });
+}
+
+/// Multiplies the lanes by the matrix of [`mix`]. `upper` is the mask of the upper half.
+#[inline(always)]
+fn mix_lanes<L: PrimeLanes>(value: &L, columns: &[L::Factor], upper: L::Vector) -> L {
+    let (mut term, mut sum) = (L::zero(), L::zero());
+    let half = L::LANES / 2;
+    if half == 0 {
+        term.set_multiple(value, &columns[0]);
+        return term;
+    }
+
+    // A pair is (8.5 p, load 4), and the sum of up to four terms (4.1 p, load 4).
+    for (from, column) in columns[..half].iter().enumerate() {
+        let pair = value
+            .shuffle(|_| from)
+            .signed_sub(upper, &value.shuffle(|_| from + half));
+        term.set_multiple(&pair, column);
+        sum = sum.add(&term);
+    }
+    let sum = sum.reduce();
+    sum.signed_sub(upper, &sum.shuffle(|lane| lane ^ half))
+        .reduce()
+}
+
+fn powers(base: Fr) -> impl Iterator<Item = Fr> {
+    std::iter::successors(Some(Fr::ONE), move |power| Some(power.times(&base)))
+}
+
+/// A node of a [`Tree`].
+#[derive(Clone, Copy)]
+struct Block {
+    depth: usize,
+    /// The position among the blocks of this depth.
+    index: usize,
+}
+
+impl Block {
+    const ROOT: Self = Self { depth: 0, index: 0 };
+
+    fn child(self, which: usize) -> Self {
+        Self {
+            depth: self.depth + 1,
+            index: 2 * self.index + which,
+        }
+    }
+}
+
+/// The twiddle factors of a transform. That of block b at depth d is `depths[d] * blocks[b]`.
+struct Tree<L> {
+    depths: Vec<L>,
+    /// Roots of unity in bit-reversed order.
+    blocks: Vec<Fr>,
+}
+
+impl<L: PrimeLanes<Field = Fr>> Tree<L> {
+    /// Creates the tree for `count` vectors, whose row i belongs to the point `shift * root^i`.
+    fn new(root: Fr, shift: Fr, count: usize) -> Self {
+        let mut tree = Self {
+            depths: Vec::new(),
+            blocks: vec![Fr::ONE],
+        };
+        for depth in 0..count.ilog2() {
+            let half = [(count >> (depth + 1)) as u64];
+            let (first, step) = (shift.pow(half), root.pow(half));
+            let lanes = Vec::from_iter(powers(step).take(L::LANES).map(|power| power * first));
+            tree.depths.push(L::Vector::run(
+                #[inline(always)]
+                || L::import(|lane| &lanes[lane]),
+            ));
+
+            if depth > 0 {
+                let step = step.pow([L::LANES as u64]);
+                let earlier = tree.blocks.par_iter().with_min_len(1 << 12);
+                let later: Vec<Fr> = earlier.map(|block| block.times(&step)).collect();
+                tree.blocks.extend(later);
+            }
+        }
+        tree
+    }
+
+    /// Goes from a remainder to its leaves if `FORWARD`. Otherwise goes back, if the tree has the
+    /// inverse roots, and multiplies by the number of leaves. `factor` is scratch space.
+    fn transform<const FORWARD: bool>(
+        &self,
+        values: &mut [Values<L>],
+        block: Block,
+        factor: &mut L::Factor,
+    ) {
+        if values.len() < 2 {
+            return;
+        }
+        let (low, high) = values.split_at_mut(values.len() / 2);
+        if FORWARD {
+            self.butterflies::<FORWARD>(low, high, block, factor);
+        }
+        if low.len() >= VECTORS_PER_TASK {
+            self.transform_in_parallel::<FORWARD>(low, high, block);
+        } else if low.len() > 1 {
+            self.transform::<FORWARD>(low, block.child(0), factor);
+            self.transform::<FORWARD>(high, block.child(1), factor);
+        }
+        if !FORWARD {
+            self.butterflies::<FORWARD>(low, high, block, factor);
+        }
+    }
+
+    #[inline(never)]
+    fn transform_in_parallel<const FORWARD: bool>(
+        &self,
+        low: &mut [Values<L>],
+        high: &mut [Values<L>],
+        block: Block,
+    ) {
+        let half = |values: &mut [Values<L>], which| {
+            self.transform::<FORWARD>(values, block.child(which), &mut L::zero_factor());
+        };
+        rayon::join(|| half(low, 0), || half(high, 1));
+    }
+
+    fn butterflies<const FORWARD: bool>(
+        &self,
+        low: &mut [Values<L>],
+        high: &mut [Values<L>],
+        block: Block,
+        factor: &mut L::Factor,
+    ) {
+        if low.len() > VECTORS_PER_TASK {
+            let tasks = low.par_chunks_mut(VECTORS_PER_TASK);
+            let tasks = tasks.zip(high.par_chunks_mut(VECTORS_PER_TASK));
+            return tasks.for_each_init(L::zero_factor, |factor, (low, high)| {
+                self.butterflies::<FORWARD>(low, high, block, factor);
+            });
+        }
+
+        L::Vector::run(
+            #[inline(always)]
+            || {
+                let twiddle = self.depths[block.depth].times(&L::splat(&self.blocks[block.index]));
+                let (low, high) = (low.as_flattened_mut(), high.as_flattened_mut());
+                // A few products do not pay for preparing the factor.
+                if low.len() < 6 {
+                    butterflies::<L, FORWARD>(
+                        low,
+                        high,
+                        #[inline(always)]
+                        |product, value| product.set_product(value, &twiddle, None),
+                    );
+                } else {
+                    twiddle.prepare(factor);
+                    butterflies::<L, FORWARD>(
+                        low,
+                        high,
+                        #[inline(always)]
+                        |product, value| product.set_multiple(value, factor),
+                    );
+                }
+            },
+        );
+    }
+}
+
+/// Computes the butterflies of a block. `twiddle` multiplies `(56 p, load 4)` by at most 1.02 p.
+/// The product is carried, and below `56 * 1.02 p / 69 + 1.001 p`, which is less than 1.9 p.
+#[inline(always)]
+fn butterflies<L: PrimeLanes, const FORWARD: bool>(
+    low: &mut [L::Compact],
+    high: &mut [L::Compact],
+    twiddle: impl Fn(&mut L, &L),
+) {
+    let mut product = L::zero();
+    for (low, high) in low.iter_mut().zip(high) {
+        if FORWARD {
+            // The values grow by at most 2 p at each of up to 27 depths: (56 p, load 4).
+            twiddle(&mut product, &L::expand(high));
+            let a = L::expand(low).carry();
+            *low = a.add(&product).compact();
+            *high = a.sub::<2, 1>(&product).compact();
+        } else {
+            // The difference is (3.2 p, load 3), so the values stay (1.2 p, load 1).
+            let (a, b) = (L::expand(low), L::expand(high));
+            *low = a.add(&b).reduce().compact();
+            twiddle(&mut product, &a.sub::<2, 1>(&b));
+            *high = product.compact();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ark_ff::{AdditiveGroup, UniformRand};
+    use ark_poly::{EvaluationDomain, Radix2EvaluationDomain};
+
+    use super::*;
+
+    fn check(a: &[Fr], b: &[Fr], scale: Fr) {
+        let domain = Radix2EvaluationDomain::<Fr>::new(a.len()).unwrap();
+        let shift = Fr::get_root_of_unity(2 * a.len() as u64).unwrap();
+        let coset = domain.get_coset(shift).unwrap();
+        let c = domain.mul_polynomials_in_evaluation_domain(a, b);
+        let [on_a, on_b, on_c] = [a, b, &c].map(|values| coset.fft(&domain.ifft(values)));
+        let expected = (0..a.len()).map(|row| on_a[row] * on_b[row] - on_c[row]);
+        let expected = Scalar::from_elements(&Vec::from_iter(expected));
+
+        for backend in Backend::available() {
+            let [a, b] = [a, b].map(|rows| Wiped(rows.iter().map(|row| scale * row).collect()));
+            let size = a.len();
+            let quotient = Rows { a, b, scale }.quotient_with(backend);
+            assert!(*quotient == *expected, "{backend:?}: {size} rows");
+        }
+    }
+
+    #[test]
+    fn quotient_matches_arkworks() {
+        let mut random = ark_std::test_rng();
+        for log2 in [0, 1, 2, 3, 4, 5, 8, 15] {
+            let mut rows = || Vec::from_iter((0..1 << log2).map(|_| Fr::rand(&mut random)));
+            check(&rows(), &rows(), rows()[0]);
+        }
+    }
+
+    #[test]
+    fn quotient_of_extreme_rows_matches_arkworks() {
+        let highest = -Fr::new_unchecked(1_u64.into());
+        for pattern in [
+            [Fr::ZERO; 2],
+            [highest; 2],
+            [highest, Fr::ZERO],
+            [Fr::ONE, -Fr::ONE],
+        ] {
+            check(&pattern.repeat(128), &vec![highest; 256], Fr::ONE);
+        }
+    }
+}
