@@ -18,17 +18,17 @@ mod voting;
 
 use std::cell::RefCell;
 
-use zeroize::Zeroizing;
+use bn254::Wiped;
 
 thread_local! {
-    static ARGUMENTS: RefCell<Vec<Zeroizing<Vec<u8>>>> = const { RefCell::new(Vec::new()) };
+    static ARGUMENTS: RefCell<Vec<Wiped<u8>>> = const { RefCell::new(Vec::new()) };
     static RESULT: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
 }
 
 /// Adds an argument of `length` bytes to the next call, and returns its address.
 #[unsafe(no_mangle)]
 pub extern "C" fn argument(length: usize) -> *mut u8 {
-    ARGUMENTS.with_borrow_mut(|arguments| arguments.push_mut(vec![0; length].into()).as_mut_ptr())
+    ARGUMENTS.with_borrow_mut(|arguments| arguments.push_mut(Wiped(vec![0; length])).as_mut_ptr())
 }
 
 /// Runs the operation, and wipes its arguments. Returns the length of the result in bytes; for an

@@ -53,11 +53,17 @@ impl Run {
         })?;
         store.data_mut().memory = instance.get_memory(&store, "memory");
 
-        Ok(Self {
+        let mut run = Self {
             store,
             instance,
             limits: *limits,
-        })
+        };
+        let outside = || CircomError::Damaged("its constants are outside of its memory".to_owned());
+        calculator
+            .constants
+            .write(run.memory())
+            .ok_or_else(outside)?;
+        Ok(run)
     }
 
     /// Returns whether the witness generator has the function `name`.

@@ -51,7 +51,7 @@ pub use self::names::template_names;
 use self::element::ELEMENT_BYTES;
 use self::instance::Run;
 use self::native::Initializer;
-use self::patch::WireTable;
+use self::patch::{Constants, Patched, WireTable};
 use self::sizes::{InputSizes, halves_of_hash};
 
 /// Number of 32-bit words in a field element.
@@ -185,6 +185,7 @@ impl std::error::Error for Exception {}
 pub struct Calculator {
     module: Module,
     initializers: Arc<[Initializer]>,
+    constants: Constants,
     wires: Option<WireTable>,
     is_patched: bool,
     limits: Limits,
@@ -213,15 +214,13 @@ impl Calculator {
         let engine = Engine::new(&config);
 
         // If the patch fails or gives an invalid module, the original program runs, only slower.
-        let patched = patch::patch(wasm).and_then(|patched| {
-            let module = Module::new(&engine, &patched.wasm).ok()?;
-            Some((module, patched.initializers, patched.wires))
-        });
+        let patched = patch::patch(wasm)
+            .and_then(|patched| Some((Module::new(&engine, &patched.wasm).ok()?, patched)));
         let is_patched = patched.is_some();
-        let (module, initializers, wires) = match patched {
+        let (module, patched) = match patched {
             Some(patched) => patched,
             None => match Module::new(&engine, wasm) {
-                Ok(module) => (module, Vec::new(), None),
+                Ok(module) => (module, Patched::default()),
                 Err(error) => return Err(CircomError::Damaged(error.to_string())),
             },
         };
@@ -233,8 +232,9 @@ impl Calculator {
 
         Ok(Self {
             module,
-            initializers: initializers.into(),
-            wires,
+            initializers: patched.initializers.into(),
+            constants: patched.constants,
+            wires: patched.wires,
             is_patched,
             limits,
             signals: Vec::new(),

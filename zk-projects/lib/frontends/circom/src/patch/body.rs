@@ -32,13 +32,20 @@ const WIDE_LOCALS: u32 = 3;
 /// The size of an element, as an operand.
 const ELEMENT: i32 = ELEMENT_BYTES as i32;
 
+// Opcodes.
+const CALL: u8 = 0x10;
+const LOCAL_GET: u8 = 0x20;
+const I32_CONST: u8 = 0x41;
+const I32_ADD: u8 = 0x6a;
+const I32_MUL: u8 = 0x6c;
+
 /// Returns the encoding of the rewritten `body`, or `None` if it is malformed. Adds the function's
 /// initializers to `initializers`.
 pub(super) fn rewrite(
     body: &FunctionBody<'_>,
     parameters: u32,
     functions: &Functions,
-    constants: &Constants<'_>,
+    constants: &Constants,
     initializers: &mut Vec<Initializer>,
 ) -> Option<Vec<u8>> {
     let mut locals = parameters;
@@ -50,13 +57,14 @@ pub(super) fn rewrite(
     }
 
     let mut reader = Reader::new(body)?;
-    let declarations = &body.as_bytes()[..body.as_bytes().len() - reader.rest.len()];
+    let original = body.as_bytes();
+    let declarations = &original[..original.len() - reader.rest.len()];
 
     let mut rewriter = Rewriter {
         functions,
         constants,
         initializers,
-        code: Vec::new(),
+        code: Vec::with_capacity(original.len().min(1 << 14)),
         stack: Vec::new(),
         frame: 0,
         assignments: Vec::new(),
@@ -66,7 +74,7 @@ pub(super) fn rewrite(
     };
     while !reader.rest.is_empty() {
         rewriter.step(&mut reader)?;
-        if rewriter.code.len() > MAX_GROWTH * (body.as_bytes().len() - reader.rest.len()) {
+        if rewriter.code.len() > MAX_GROWTH * (original.len() - reader.rest.len()) {
             return None;
         }
     }
@@ -142,7 +150,7 @@ impl Value {
 
 struct Rewriter<'a> {
     functions: &'a Functions,
-    constants: &'a Constants<'a>,
+    constants: &'a Constants,
     initializers: &'a mut Vec<Initializer>,
     code: Vec<u8>,
     /// The top of the operand stack. The values below it are on WebAssembly's own stack.
@@ -167,6 +175,18 @@ impl Rewriter<'_> {
 
         if let Some([target, source]) = constant_assignment(reader, self.functions.copy) {
             self.copy(target, source);
+            return Some(());
+        }
+
+        // Most operators are these two, and wasmparser takes several times as long for them.
+        if let [opcode @ (I32_CONST | LOCAL_GET), rest @ ..] = reader.rest
+            && let Some((number, rest)) = positive(rest)
+        {
+            reader.rest = rest;
+            self.stack.push(match *opcode {
+                I32_CONST => Value::constant(number),
+                _ => Value::local(number.cast_unsigned()),
+            });
             return Some(());
         }
 
@@ -468,11 +488,6 @@ impl Rewriter<'_> {
 /// constants consist of it, and its bytes are read several times as fast as its operators.
 #[inline]
 fn constant_assignment(reader: &mut Reader<'_>, copy: u32) -> Option<[Value; 2]> {
-    const I32_CONST: u8 = 0x41;
-    const I32_MUL: u8 = 0x6c;
-    const I32_ADD: u8 = 0x6a;
-    const LOCAL_GET: u8 = 0x20;
-    const CALL: u8 = 0x10;
     const ELEMENT_SIZE: u8 = ELEMENT_BYTES as u8;
 
     let [I32_CONST, rest @ ..] = reader.rest else {
@@ -510,7 +525,7 @@ fn constant_assignment(reader: &mut Reader<'_>, copy: u32) -> Option<[Value; 2]>
 }
 
 /// Splits off a signed LEB128 number, if it is not negative and has at most four bytes.
-#[inline]
+#[inline(always)]
 fn positive(bytes: &[u8]) -> Option<(i32, &[u8])> {
     let mut number = 0;
     for (at, byte) in bytes.iter().take(4).enumerate() {

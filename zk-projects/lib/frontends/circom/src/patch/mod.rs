@@ -27,9 +27,9 @@ use wasmparser::{
 
 use super::names::function_names;
 use super::native::{INITIALIZE, Initializer, MODULE, NATIVE, Native};
-use constants::Constants;
 use wires::GET_WITNESS;
 
+pub(super) use constants::Constants;
 pub(super) use wires::WireTable;
 
 /// The first and the last function of the library.
@@ -46,10 +46,12 @@ const FUNCTION_TYPE: u8 = 0x60;
 const I32: u8 = 0x7f;
 
 /// A patched generator.
+#[derive(Default)]
 pub(super) struct Patched {
     /// The module, which is not validated.
     pub(super) wasm: Vec<u8>,
     pub(super) initializers: Vec<Initializer>,
+    pub(super) constants: Constants,
     pub(super) wires: Option<WireTable>,
 }
 
@@ -107,7 +109,7 @@ impl Functions {
 /// Patches the generator `wasm`. Returns `None` if it is malformed, or its library is unknown.
 pub(super) fn patch(wasm: &[u8]) -> Option<Patched> {
     let mut functions = Functions::find(wasm)?;
-    let constants = Constants::find(wasm).unwrap_or_default();
+    let (constants, other_data) = Constants::split_off(wasm)?;
 
     // The number of parameters of each type, and then of each function with a body.
     let mut types = Vec::new();
@@ -153,25 +155,21 @@ pub(super) fn patch(wasm: &[u8]) -> Option<Patched> {
             Payload::CodeSectionStart { .. } => {
                 let bodies = CodeSectionReader::new(BinaryReader::new(original, 0)).ok()?;
                 let bodies: Vec<_> = bodies.into_iter().collect::<Result<_, _>>().ok()?;
-
                 if fingerprint(&bodies, &functions)? != FINGERPRINT {
                     return None;
                 }
-
                 let get_witness = functions.get_witness.checked_sub(functions.imported)?;
                 wires = WireTable::find(bodies.get(get_witness as usize)?);
 
                 let mut code = CodeSection::new();
                 for (body, count) in bodies.iter().zip(&parameters) {
-                    code.raw(&body::rewrite(
-                        body,
-                        *count,
-                        &functions,
-                        &constants,
-                        &mut initializers,
-                    )?);
+                    let lists = &mut initializers;
+                    code.raw(&body::rewrite(body, *count, &functions, &constants, lists)?);
                 }
                 module.section(&code);
+            }
+            Payload::DataSection(_) => {
+                module.section(&raw(&other_data));
             }
             _ => {
                 module.section(&raw(original));
@@ -182,6 +180,7 @@ pub(super) fn patch(wasm: &[u8]) -> Option<Patched> {
     Some(Patched {
         wasm: module.finish(),
         initializers,
+        constants,
         wires,
     })
 }

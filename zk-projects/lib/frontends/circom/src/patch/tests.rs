@@ -29,6 +29,7 @@ fn patched(wasm: &[u8]) -> Calculator {
     let patched = patch(wasm).expect("the library is known");
     Calculator {
         initializers: patched.initializers.into(),
+        constants: patched.constants,
         wires: Some(patched.wires.expect("getWitness is known")),
         ..unpatched(&patched.wasm)
     }
@@ -38,6 +39,7 @@ fn unpatched(wasm: &[u8]) -> Calculator {
     Calculator {
         module: Module::new(&Engine::default(), wasm).expect("the module is valid"),
         initializers: Arc::default(),
+        constants: Constants::default(),
         wires: None,
         is_patched: false,
         limits: Limits::default(),
