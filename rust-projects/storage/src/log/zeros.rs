@@ -18,6 +18,9 @@ const FEW_BATCHES: usize = 4;
 /// The zeros of one step suffice for this many writes like the last one.
 const WRITES_PER_STEP: u64 = 16;
 const MIN_STEP_BYTES: u64 = 256 << 10;
+/// Zeros are written page by page. Linux caches a longer write as one large folio, and each later
+/// sync of a few bytes then visits all of it.
+const PAGE_BYTES: u64 = 4 << 10;
 
 /// The state of the zeros in one segment.
 #[derive(Debug, Default)]
@@ -52,7 +55,12 @@ impl Zeros {
         let step = MIN_STEP_BYTES.max(WRITES_PER_STEP * written);
         let len = step.min(allocated.saturating_sub(position));
         self.end = position + len;
-        match file.write_all_at(&vec![0; len as usize], position) {
+        let written = (position / PAGE_BYTES..self.end.div_ceil(PAGE_BYTES)).try_for_each(|page| {
+            let start = position.max(page * PAGE_BYTES);
+            let end = self.end.min((page + 1) * PAGE_BYTES);
+            file.write_all_at(&[0; PAGE_BYTES as usize][..(end - start) as usize], start)
+        });
+        match written {
             // Some file systems cannot allocate space.
             Err(Error::DiskFull { .. }) => Ok(()),
             result => result,
