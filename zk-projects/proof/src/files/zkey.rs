@@ -354,7 +354,7 @@ impl<'a> KeyFile<'a> {
             return Ok(verifier);
         }
         self.check_secrets()?;
-        let mut b_g1 = self.pieces::<G1Affine>(&self.lists.b_g1);
+        let mut b_g1 = self.pieces::<G1Affine>(&self.lists.b_g1, self.piece_len());
         let (verifier, b_g1) = rayon::join(
             || Verifier::from_checked(self.header.verifying.clone()),
             || b_g1.try_for_each(|points| points.map(drop)),
@@ -373,17 +373,18 @@ impl<'a> KeyFile<'a> {
             beta_g1: header.beta_g1,
             delta_g1: header.delta_g1,
             multiply: Box::new(move |wires| matrices.multiply(wires, self.release)),
-            a_g1: self.pieces(&lists.a_g1),
-            b_g1: self.pieces(&lists.b_g1),
+            a_g1: self.pieces(&lists.a_g1, self.piece_len()),
+            b_g1: self.pieces(&lists.b_g1, self.piece_len()),
             b_g2: self.b_g2(),
-            l_g1: self.pieces(&lists.l_g1),
-            h_g1: self.pieces(&lists.h_g1),
+            l_g1: self.pieces(&lists.l_g1, self.piece_len()),
+            // The memory of the FFT is free by then.
+            h_g1: self.pieces(&lists.h_g1, PIECE),
         })
     }
 
     /// Returns the pieces of B in G2. They end with an error if they differ from the first reading.
     fn b_g2(&self) -> Pieces<'_, G2Affine> {
-        let mut pieces = self.pieces(&self.lists.b_g2);
+        let mut pieces = self.pieces(&self.lists.b_g2, self.piece_len());
         // The hasher is taken after the last piece, so the digests are compared only once.
         let mut hasher = Some(b_g2_hasher());
         Box::new(std::iter::from_fn(move || match pieces.next() {
@@ -416,15 +417,15 @@ impl<'a> KeyFile<'a> {
         Matrices::new(self.lists.coefficients.clone(), &self.header)
     }
 
-    /// Returns the number of elements in each piece of a list. Shorter pieces save memory, and cost
-    /// no time as long as they have several points for each bucket of the MSM.
+    /// Returns the number of points in each piece of a list with a point for each wire. Shorter
+    /// pieces save memory, and cost little time while they have several points for each bucket.
     fn piece_len(&self) -> usize {
-        (self.header.domain_size as usize / 2).clamp(PIECE / 8, PIECE)
+        (self.header.wires as usize / 4).clamp(PIECE / 8, PIECE)
     }
 
     /// Reads a list piece by piece, and releases the bytes of each piece once it is decoded.
-    fn pieces<P: Point>(&self, list: &List<'a>) -> Pieces<'_, P> {
-        Box::new(list.chunks(self.piece_len()).map(move |piece| {
+    fn pieces<P: Point>(&self, list: &List<'a>, len: usize) -> Pieces<'_, P> {
+        Box::new(list.chunks(len).map(move |piece| {
             let items = read_point_list(&piece)?;
             (self.release)(piece.range());
             Ok(items.into())
