@@ -22,6 +22,7 @@
 //!   applications: the list of applications, which run on the crate `application`     demo: all of them
 //!   formats: the files of circom and snarkjs                          source: a circuit in any language
 //!   external: snarkjs, and the other proof systems                    compare: the costs of all proof systems
+//!   huge_pages: the allocator
 //! ```
 
 mod applications;

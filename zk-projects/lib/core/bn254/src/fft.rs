@@ -5,7 +5,7 @@
 //! halves `low + X^h high`. A block of h *butterflies* turns it into the remainders modulo `X^h -
 //! t` and `X^h + t`, which are `low + t high` and `low - t high`. The leaves are the polynomial's
 //! values, in bit-reversed order. All butterflies of a block have the same *twiddle factor* t, for
-//! A, B and C, so it pays to [prepare](PrimeLanes::prepare) it.
+//! A, B and C, so it pays to prepare it.
 //!
 //! With k lanes, lane l holds the rows that are l modulo k. They form a tree of their own, below
 //! the remainder modulo `X^(n/k) - w^(l n/k)`. Only the step from the domain's k remainders to

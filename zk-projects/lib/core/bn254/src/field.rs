@@ -67,7 +67,6 @@ pub fn from_integer(integer: BigInt<4>) -> Fr {
 }
 
 /// Returns the integer below r.
-#[must_use]
 #[inline]
 pub fn to_integer(element: &Fr) -> BigInt<4> {
     // The product with the Montgomery form 1 removes the Montgomery factor.

@@ -29,7 +29,6 @@ impl Scalar {
     }
 
     /// Returns the integer below r.
-    #[must_use]
     pub fn to_integer(self) -> BigInt<4> {
         let mut integer = self.0;
         if self.sign() != 0 {
@@ -56,7 +55,7 @@ impl Scalar {
     }
 
     /// Returns the bit from which on all signed digits are zero: 0 for zero, and else two more than
-    /// the bits that differ from the sign. See [`crate::msm::Windows`].
+    /// the bits that differ from the sign. See [`Windows`](crate::msm::Windows).
     #[inline]
     pub(crate) fn reach(self) -> usize {
         let [low, rest @ ..] = self.0.0.map(|word| word ^ self.sign());

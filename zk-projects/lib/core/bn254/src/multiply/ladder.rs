@@ -57,7 +57,7 @@ fn products<P: Group, L: Lanes<Field = P::BaseField>>(
             None => (ODD_ROWS * (k & 1) as usize, true),
             Some(window) => {
                 // Twice a window's bits minus 15 is odd. These digits add up to the odd number.
-                let shifted = (k + 1) / 2 + (1 << (WINDOW * windows - 1));
+                let shifted = k.div_ceil(2) + (1 << (WINDOW * windows - 1));
                 let bits = (shifted >> (WINDOW * window)) as i32 & ((1 << WINDOW) - 1);
                 let digit = 2 * bits - ((1 << WINDOW) - 1);
                 (digit.unsigned_abs() as usize / 2, digit < 0)
