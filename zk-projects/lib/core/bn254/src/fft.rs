@@ -113,6 +113,7 @@ fn load<L: PrimeLanes<Field = Fr>>(Rows { a, b, .. }: Rows) -> Wiped<Values<L>> 
 fn store<L: PrimeLanes<Field = Fr>>(values: &[Values<L>], scale: Fr) -> Wiped<Scalar> {
     // This factor also removes the Montgomery factor, so an element's words are the integer.
     let factor = Fr::new_unchecked(1_u64.into()) / scale;
+
     let mut scalars = Wiped(vec![Scalar::default(); values.len() * L::LANES]);
     let tasks = scalars.par_chunks_mut(VECTORS_PER_TASK * L::LANES);
     tasks.enumerate().for_each(|(task, scalars)| {
@@ -192,7 +193,8 @@ fn mix<L: PrimeLanes<Field = Fr>>(values: &mut [Values<L>], shift: Fr) {
 /// Multiplies the lanes by the matrix of [`mix`]. `upper` is the mask of the upper half.
 #[inline(always)]
 fn mix_lanes<L: PrimeLanes>(value: &L, columns: &[L::Factor], upper: L::Vector) -> L {
-    let (mut term, mut sum) = (L::zero(), L::zero());
+    let mut term = L::zero();
+    let mut sum = L::zero();
     let half = L::LANES / 2;
     if half == 0 {
         term.set_multiple(value, &columns[0]);
@@ -251,7 +253,8 @@ impl<L: PrimeLanes<Field = Fr>> Tree<L> {
         };
         for depth in 0..count.ilog2() {
             let half = [(count >> (depth + 1)) as u64];
-            let (first, step) = (shift.pow(half), root.pow(half));
+            let first = shift.pow(half);
+            let step = root.pow(half);
             let lanes = Vec::from_iter(powers(step).take(L::LANES).map(|power| power * first));
             tree.depths.push(L::Vector::run(
                 #[inline(always)]
@@ -326,7 +329,8 @@ impl<L: PrimeLanes<Field = Fr>> Tree<L> {
             #[inline(always)]
             || {
                 let twiddle = self.depths[block.depth].times(&L::splat(&self.blocks[block.index]));
-                let (low, high) = (low.as_flattened_mut(), high.as_flattened_mut());
+                let low = low.as_flattened_mut();
+                let high = high.as_flattened_mut();
                 // A few products do not pay for preparing the factor.
                 if low.len() < 6 {
                     butterflies::<L, FORWARD>(
@@ -367,7 +371,8 @@ fn butterflies<L: PrimeLanes, const FORWARD: bool>(
             *high = a.sub::<2, 1>(&product).compact();
         } else {
             // The difference is (3.2 p, load 3), so the values stay (1.2 p, load 1).
-            let (a, b) = (L::expand(low), L::expand(high));
+            let a = L::expand(low);
+            let b = L::expand(high);
             *low = a.add(&b).reduce().compact();
             twiddle(&mut product, &a.sub::<2, 1>(&b));
             *high = product.compact();

@@ -137,7 +137,8 @@ fn satisfy_equation<P: Group, L: Lanes<Field = P::BaseField>>(points: &[&Affine<
         #[inline(always)]
         || {
             let b = L::splat(&P::COEFF_B);
-            let (mut square, mut cube) = (L::zero(), L::zero());
+            let mut square = L::zero();
+            let mut cube = L::zero();
             let mut valid = L::Vector::splat(u64::MAX);
             for points in points.chunks(L::LANES) {
                 let point = |lane: usize| *points.get(lane).unwrap_or(&points[0]);

@@ -57,7 +57,8 @@ impl<K: Packed, A: AddPairs> Halving<K, A> {
             let halves = sizes.iter().map(|size| size.div_ceil(2) as usize);
             spare.resize(halves.sum(), K::ZERO);
 
-            let (mut from, mut to) = (0, 0);
+            let mut from = 0;
+            let mut to = 0;
             for size in sizes.iter_mut() {
                 let half = *size / 2;
                 pairs.extend((0..half).map(|at| Pair {

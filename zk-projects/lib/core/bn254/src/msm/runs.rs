@@ -110,7 +110,8 @@ impl<P: Group, L: Lanes<Field = P::BaseField>> Adder for InLanes<P, L> {
 struct Run {
     /// The points that are added to the first one.
     rest: Span,
-    /// Whether the first point is the target's earlier sum. Otherwise it comes before `rest`.
+    /// True if the run starts from the target's earlier sum, false if from the point before
+    /// `rest`.
     continues: bool,
 }
 

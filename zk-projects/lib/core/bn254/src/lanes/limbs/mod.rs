@@ -131,7 +131,8 @@ impl<S: Simd, M: MontConfig<W>, const W: usize, const L: usize, const BITS: usiz
                 let Some(first) = (at * BITS).checked_sub(shift) else {
                     return words[0].shl(shift).and(mask);
                 };
-                let (word, bit) = (first / 64, first % 64);
+                let word = first / 64;
+                let bit = first % 64;
                 let mut limb = words[word].shr(bit);
                 if bit + BITS > 64 && word + 1 < W {
                     limb = limb.or(words[word + 1].shl(64 - bit));
@@ -232,7 +233,8 @@ impl<S: Simd, M: MontConfig<W>, const W: usize, const L: usize, const BITS: usiz
     fn pack(&self, mut write: impl FnMut(usize, [u64; W])) {
         let mut words = [S::splat(0); W];
         for_each_limb!(at, {
-            let (word, bit) = (at * BITS / 64, at * BITS % 64);
+            let word = at * BITS / 64;
+            let bit = at * BITS % 64;
             words[word] = words[word].or(self.0[at].shl(bit));
             if bit + BITS > 64 && word + 1 < W {
                 words[word + 1] = self.0[at].shr(64 - bit);
@@ -311,7 +313,8 @@ impl<S: Simd, M: MontConfig<W>, const W: usize, const L: usize, const BITS: usiz
     fn zero_lanes(&self) -> S {
         // A reduced multiple of p is 0 or p.
         let reduced = self.reduce();
-        let (mut from_zero, mut from_modulus) = (S::splat(0), S::splat(0));
+        let mut from_zero = S::splat(0);
+        let mut from_modulus = S::splat(0);
         for_each_limb!(at, {
             from_zero = from_zero.or(reduced.0[at]);
             from_modulus = from_modulus.or(reduced.0[at].xor(S::splat(Self::MODULUS[at])));
