@@ -107,6 +107,7 @@ artifacts! {
     VERIFIER_5 = "Verifier5": "The template of a verifier with five public inputs.";
     VERIFIER_6 = "Verifier6": "The template of a verifier with six public inputs.";
     GENERIC_VERIFIER = "GenericVerifier": "A verifier for any number of public inputs.";
+    BLS12_381_VERIFIER = "Bls12381Verifier": "A verifier for any key over BLS12-381.";
     DEMO_TOKEN = "DemoToken": "A token that anyone can mint, for demonstrations.";
     HOSTILE_TOKEN = "HostileToken": "A token whose errors a test can choose.";
     HOSTILE_RECIPIENT = "HostileRecipient": "A receiver of ether whose errors a test can choose.";

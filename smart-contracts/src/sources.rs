@@ -33,6 +33,7 @@ macro_rules! sources {
 const SOURCES: &[(&str, &str)] = sources![
     "contracts/Aggregator.sol",
     "contracts/BabyJubjub.sol",
+    "contracts/Bls12381Verifier.sol",
     "contracts/EventChecksum.sol",
     "contracts/GenericVerifier.sol",
     "contracts/IVerifier.sol",

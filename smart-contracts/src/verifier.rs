@@ -6,12 +6,13 @@
 //! the exported source, so a block explorer accepts that source. A test compiles it and compares.
 //!
 //! A key with another number of inputs gets the contract `GenericVerifier`, which has the same
-//! interface and costs slightly more gas.
+//! interface and costs slightly more gas. Each key over BLS12-381 gets `Bls12381Verifier`.
 
 use alloy_primitives::{B256, Bytes, Selector, keccak256};
 use alloy_sol_types::SolValue;
 use proof::key::{Origin, VerifyingKey};
 use proof::solidity::{Abi, ExportError, Word, export_for_signals, placeholders, signature, words};
+use proof::{Curve, CurveName};
 
 use crate::contracts::{self, Artifact};
 use crate::released;
@@ -19,6 +20,8 @@ use crate::sources::Creation;
 
 /// Maximum number of public inputs. A larger key exceeds the 24,576 bytes of a contract (EIP-170).
 pub const MAX_INPUTS: usize = 375;
+/// The same for BLS12-381, whose points are twice as long.
+pub const MAX_BLS12_381_INPUTS: usize = 183;
 
 /// Maximum number of public inputs for which a compiled template exists.
 pub const MAX_TEMPLATE_INPUTS: usize = 6;
@@ -42,11 +45,11 @@ pub enum VerifierError {
     /// The key is not secure, or has invalid points.
     #[error(transparent)]
     Key(#[from] ExportError),
-    /// The key has more than [`MAX_INPUTS`] public inputs.
+    /// The key has more public inputs than the limit, which is the second field.
     #[error(
-        "the key has {0} public inputs, but at most {MAX_INPUTS} fit a contract: make them private, and make their hash public"
+        "the key has {0} public inputs, but at most {1} fit a contract: make them private, and make their hash public"
     )]
-    Inputs(usize),
+    Inputs(usize, usize),
 }
 
 /// Returns the code that creates the verifier of a key.
@@ -54,7 +57,10 @@ pub enum VerifierError {
 /// # Errors
 ///
 /// [`VerifierError`].
-pub fn creation_code(key: &VerifyingKey, origin: Origin) -> Result<Vec<u8>, VerifierError> {
+pub fn creation_code<E: Curve>(
+    key: &VerifyingKey<E>,
+    origin: Origin,
+) -> Result<Vec<u8>, VerifierError> {
     Ok(creation(key, origin, &[])?.code)
 }
 
@@ -63,15 +69,15 @@ pub fn creation_code(key: &VerifyingKey, origin: Origin) -> Result<Vec<u8>, Veri
 /// # Errors
 ///
 /// [`VerifierError`].
-pub fn creation(
-    key: &VerifyingKey,
+pub fn creation<E: Curve>(
+    key: &VerifyingKey<E>,
     origin: Origin,
     signals: &[&str],
 ) -> Result<Creation, VerifierError> {
     let words = words(key, origin)?;
     let inputs = key.num_public();
-    let Some(template) = template(inputs) else {
-        return generic(&words, inputs);
+    let Some(template) = template(inputs).filter(|_| E::NAME == CurveName::Bn254) else {
+        return generic(E::NAME, &words, inputs);
     };
 
     let code = insert_key(template.creation_code(), &words, inputs);
@@ -99,16 +105,20 @@ fn template(inputs: usize) -> Option<Artifact> {
     TEMPLATES.get(inputs.checked_sub(1)?).copied()
 }
 
-fn generic(words: &[Word], inputs: usize) -> Result<Creation, VerifierError> {
-    if inputs > MAX_INPUTS {
-        return Err(VerifierError::Inputs(inputs));
+fn generic(curve: CurveName, words: &[Word], inputs: usize) -> Result<Creation, VerifierError> {
+    let (contract, limit) = match curve {
+        CurveName::Bn254 => (contracts::GENERIC_VERIFIER, MAX_INPUTS),
+        CurveName::Bls12_381 => (contracts::BLS12_381_VERIFIER, MAX_BLS12_381_INPUTS),
+    };
+    if inputs > limit {
+        return Err(VerifierError::Inputs(inputs, limit));
     }
 
     let (setup, key) = words.split_last().expect("the setup's name is a word");
-    let selector = Selector::from_slice(&keccak256(signature(Abi::Reverting, inputs))[..4]);
+    let selector = Selector::from_slice(&keccak256(signature(curve, Abi::Reverting, inputs))[..4]);
     let arguments = (Bytes::from(key.concat()), B256::from(setup), selector);
     let arguments = arguments.abi_encode_params();
-    Ok(Creation::new(contracts::GENERIC_VERIFIER, &arguments))
+    Ok(Creation::new(contract, &arguments))
 }
 
 /// Replaces each placeholder in a compiled template with its word.

@@ -3,7 +3,7 @@
 use alloy_primitives::{Bytes, U256};
 use ark_bn254::Fr;
 use ark_ff::PrimeField;
-use proof::solidity::proof_words;
+use proof::solidity::proof_words_for;
 use proof::verify::Proof;
 
 /// Converts a field element to a word of the EVM.
@@ -21,8 +21,8 @@ pub fn number(word: U256) -> Fr {
 
 /// Converts a proof to the argument that the contracts expect.
 #[must_use]
-pub fn proof_argument(proof: &Proof) -> Bytes {
-    proof_words(proof).concat().into()
+pub fn proof_argument<E: proof::Curve>(proof: &Proof<E>) -> Bytes {
+    proof_words_for(proof).concat().into()
 }
 
 #[cfg(test)]

@@ -19,12 +19,12 @@ use crate::support::{ALICE, Prover, arbitrary_inputs, new_chain};
 const NAMES: &str = "root nullifier_hash context signal e f g h i j k l";
 
 /// Returns the path of `compile.mjs`, which needs solc.
-fn compiler() -> PathBuf {
+pub(crate) fn compiler() -> PathBuf {
     test_support::require_path("smart-contracts/node_modules/solc");
     Path::new(env!("CARGO_MANIFEST_DIR")).join("compile.mjs")
 }
 
-fn compile(compiler: &Path, sources: &[String]) -> Vec<Vec<u8>> {
+pub(crate) fn compile(compiler: &Path, sources: &[String]) -> Vec<Vec<u8>> {
     let directory = tempfile::tempdir().unwrap();
     let contracts = directory.path().join("contracts");
     std::fs::create_dir(&contracts).unwrap();

@@ -7,6 +7,7 @@
 #![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
 
 mod artifacts;
+mod bls12_381;
 mod chain;
 mod exported;
 mod gas;

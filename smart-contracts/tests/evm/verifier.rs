@@ -29,7 +29,7 @@ fn call_verify(
     inputs: &[U256],
 ) -> Result<Receipt, CallError> {
     // The selector depends on the number of inputs. Take it from the call data of a dummy proof.
-    let nothing = Proof {
+    let nothing: Proof = Proof {
         a: G1Affine::zero(),
         b: G2Affine::zero(),
         c: G1Affine::zero(),
@@ -426,7 +426,7 @@ fn verifier_exists_from_no_input_up_to_the_size_limit() {
     let mut large = Prover::of(1).verifying_key();
     large.ic.resize(MAX_INPUTS + 2, large.ic[0]);
     let refused = creation_code(&large, Origin::Insecure).unwrap_err();
-    assert_eq!(refused, VerifierError::Inputs(MAX_INPUTS + 1));
+    assert_eq!(refused, VerifierError::Inputs(MAX_INPUTS + 1, MAX_INPUTS));
 }
 
 #[test]

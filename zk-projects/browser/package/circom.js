@@ -1,5 +1,5 @@
 // Runs the witness generators of circom 2.0.0 to 2.3.0. The crate `circom` describes their calling convention.
-import { PRIME, SCALAR_BYTES, concat, toBigInt, unusable } from "./files.js";
+import { CURVES, SCALAR_BYTES, concat, toBigInt, unusable } from "./files.js";
 
 /** Number of 32-bit words of a field element. */
 const WORDS = 8;
@@ -11,7 +11,7 @@ const MAX_MESSAGE_BYTES = 1000;
 /** Returns a .wtns file. `signals` is the result of `readSignals`. `log` is optional, and gets the lines of circom's `log()`. */
 export async function computeWitness(wasm, signals, log) {
   try {
-    const circuit = await start(wasm, log);
+    const { circuit, prime } = await start(wasm, log);
     circuit.init(0);
     checkInputs(circuit, signals);
 
@@ -19,7 +19,7 @@ export async function computeWitness(wasm, signals, log) {
     for (const [name, values] of signals) {
       const [high, low] = halves(fnv1a(name));
       for (const [index, value] of values.entries()) {
-        writeShared(circuit, value);
+        writeShared(circuit, ((value % prime) + prime) % prime);
         circuit.setInputSignal(high, low, index);
       }
     }
@@ -42,10 +42,11 @@ async function start(wasm, log) {
   const { exports: circuit } = await WebAssembly.instantiate(module, { runtime });
 
   circuit.getRawPrime();
-  if (circuit.getFieldNumLen32() !== WORDS || toBigInt(sharedBytes(circuit)) !== PRIME) {
-    throw unusable("wasm", "the circuit was compiled for another curve than BN254: pass `--prime bn128` to circom");
+  const prime = toBigInt(sharedBytes(circuit));
+  if (circuit.getFieldNumLen32() !== WORDS || !CURVES.has(prime)) {
+    throw unusable("wasm", "the circuit was compiled for another curve than BN254 or BLS12-381: pass `--prime bn128` or `--prime bls12381` to circom");
   }
-  return circuit;
+  return { circuit, prime };
 }
 
 /** Returns the functions that the program imports. `circuit` returns its exports. */

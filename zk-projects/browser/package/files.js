@@ -8,6 +8,11 @@ export const SECTION_COUNT_OFFSET = 8;
 export const SCALAR_BYTES = 32;
 /** The modulus of the scalar field of BN254. */
 export const PRIME = 21888242871839275222246405745257275088548364400416034343698204186575808495617n;
+/** The name of the curve for each modulus of a scalar field. */
+export const CURVES = new Map([
+  [PRIME, "BN254"],
+  [52435875175126190479447740508185965837690552500527637822603658699938581184513n, "BLS12-381"],
+]);
 
 /** Returns a module of Node.js, or `undefined` in a browser. Bundlers would try to resolve an import. */
 export const builtin = (name) => globalThis.process?.getBuiltinModule?.(`node:${name}`);

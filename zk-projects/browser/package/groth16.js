@@ -1,13 +1,17 @@
 // The functions of index.d.ts. They take the arguments of snarkjs, also those that they do not need.
-import { PRIME, SCALAR_BYTES, builtin, debug, findSections, openFile, readFile, toBigInt, unusable } from "./files.js";
+import { CURVES, SCALAR_BYTES, builtin, debug, findSections, openFile, readFile, toBigInt, unusable } from "./files.js";
 import { readSignals, toInteger } from "./input.js";
 import { ProvingKey } from "./key.js";
 import * as native from "./native.js";
 import { Lender, thisThread, workers } from "./pool.js";
-import { delegate } from "./snarkjs.js";
+import { run } from "./setup.js";
+import { delegate, isInstalled } from "./snarkjs.js";
 
 const WITNESS_HEADER = 1;
 const WITNESS_VALUES = 2;
+const KEY_HEADER = 2;
+/** Size of a coordinate on BLS12-381. */
+const LONG_COORDINATE_BYTES = 48;
 
 /** A permit for each proof in progress. More proofs at once would only need more memory. */
 const permits = new Lender(Array(workers.size).fill("permit"));
@@ -32,17 +36,38 @@ function proveWith(zkey, options, getWitness) {
     const backend = await chooseBackend(options);
     const { pool, program } = backend;
     const opening = openFile(zkey, "zkey");
-    const checkKey = async () => ProvingKey.open(await opening, pool);
-    const [file, wires, checked] = await Promise.all([opening, getWitness(backend).then(readWires), program ? undefined : checkKey()]);
+    const finding = opening.then(curveOfKey);
+    const checkKey = async () => ((await finding) === "BN254" ? ProvingKey.open(await opening, pool) : undefined);
+    const [file, curve, witness, checked] = await Promise.all([opening, finding, getWitness(backend).then(readWitness), program ? undefined : checkKey()]);
+    if (witness.curve !== curve) throw unusable("wtns", `the circuit is for ${witness.curve}, but the key is for ${curve}. Use circom's option --prime`);
 
-    const result = program && (await native.prove(program, file, wires));
+    const result = program && (await native.prove(program, file, witness.wires));
     if (result) return result;
+    if (curve !== "BN254") return delegateBls12381("groth16", "prove", await forSnarkjs(file), await forSnarkjs(witness.file), undefined, options);
 
     debug("proof: WebAssembly");
     const key = checked ?? (await checkKey());
-    return key.prove(wires);
+    return key.prove(witness.wires);
   });
 }
+
+/** Returns the curve of a result of `openFile`. For an unknown one, the reader of BN254 words the error. */
+async function curveOfKey(file) {
+  const { start, end } = (await findSections(file, "zkey"))(KEY_HEADER);
+  const [coordinateBytes] = await file.read(start, Math.min(start + 1, end));
+  return coordinateBytes === LONG_COORDINATE_BYTES ? "BLS12-381" : "BN254";
+}
+
+/** Calls snarkjs for the curve that our WebAssembly lacks. */
+async function delegateBls12381(group, name, ...values) {
+  if (await isInstalled()) return delegate(group, name, ...values);
+
+  const remedy = builtin("fs") ? "install zk-prove 0.6 or later, or run `npm install snarkjs-original@npm:snarkjs`" : "import the function from snarkjs itself";
+  throw new Error(`the key is for BLS12-381, but the WebAssembly of keyproof-prover has only BN254: ${remedy}`);
+}
+
+/** Returns a result of `openFile` as snarkjs takes it. */
+const forSnarkjs = async (file) => file.path ?? file.read(0, file.size);
 
 async function runCircuit({ pool, program }, wasm, signals, logger) {
   const generator = await readFile(wasm, "wasm");
@@ -55,16 +80,17 @@ async function runCircuit({ pool, program }, wasm, signals, logger) {
   return pool.run("witness", [generator, signals], log);
 }
 
-/** Returns the bytes of all values in a .wtns file. */
-async function readWires(source) {
+/** Returns an opened .wtns `file`, its `curve`, and the bytes of its `wires`. */
+async function readWitness(source) {
   const file = await openFile(source, "wtns");
   const section = await findSections(file, "wtns");
   const read = ({ start, end }) => file.read(start, end);
 
   // The prime follows its length, which has four bytes.
   const header = await read(section(WITNESS_HEADER));
-  if (toBigInt(header.subarray(4, 4 + SCALAR_BYTES)) !== PRIME) throw unusable("wtns", "it is for another curve than BN254");
-  return read(section(WITNESS_VALUES));
+  const curve = CURVES.get(toBigInt(header.subarray(4, 4 + SCALAR_BYTES)));
+  if (!curve) throw unusable("wtns", "it is for another curve than BN254 or BLS12-381");
+  return { file, curve, wires: await read(section(WITNESS_VALUES)) };
 }
 
 export async function calculateWitness(input, wasm, target) {
@@ -85,20 +111,32 @@ export async function calculateWitness(input, wasm, target) {
 }
 
 export async function exportWitness(witness) {
-  const wires = await readWires(witness);
+  const { wires } = await readWitness(witness);
   const wire = (_, index) => toBigInt(wires.subarray(index * SCALAR_BYTES, (index + 1) * SCALAR_BYTES));
   return Array.from({ length: wires.length / SCALAR_BYTES }, wire);
 }
 
 export async function exportVerificationKey(zkey, logger) {
   try {
-    const key = await ProvingKey.open(await openFile(zkey, "zkey"), workers);
+    const file = await openFile(zkey, "zkey");
+    if ((await curveOfKey(file)) !== "BN254") return await exportBls12381Key(await forSnarkjs(file), logger);
+
+    const key = await ProvingKey.open(file, workers);
     return await key.verificationKey();
   } catch (error) {
     // In snarkjs, this function also serves PLONK and FFLONK.
     if (!error.message.includes("not for Groth16")) throw error;
     return delegate("zKey", "exportVerificationKey", zkey, logger);
   }
+}
+
+async function exportBls12381Key(zkey, logger) {
+  const program = await native.findProgram();
+  if (!program) return delegateBls12381("zKey", "exportVerificationKey", zkey, logger);
+
+  const target = { type: "mem" };
+  await run(program, { command: "zkey export verificationkey", sources: [[zkey, "zkey"]], target });
+  return JSON.parse(new TextDecoder().decode(target.data));
 }
 
 export async function verify(verificationKey, publicSignals, proof) {
@@ -123,7 +161,11 @@ export async function verify(verificationKey, publicSignals, proof) {
   if (publicSignals.some((signal) => typeof signal === "string" && !/^(\d+|0x[\da-fA-F]+)$/.test(signal))) return false;
 
   const documents = [key, decimals(publicSignals), points].map((document) => JSON.stringify(document));
-  return workers.run("json", ["verify", ...documents]);
+  if (curve !== "bls12381") return workers.run("json", ["verify", ...documents]);
+
+  const program = await native.findProgram();
+  const verdict = program && (await native.verify(program, documents));
+  return verdict ?? delegateBls12381("groth16", "verify", verificationKey, publicSignals, proof);
 }
 
 export async function exportSolidityCallData(proof, publicSignals) {
@@ -135,6 +177,14 @@ export async function exportSolidityCallData(proof, publicSignals) {
     return `"0x${number.toString(16).padStart(64, "0")}"`;
   }
   const pair = ([first, second]) => `[${word(first)}, ${word(second)}]`;
+
+  // A coordinate of BLS12-381 fills two words. As in snarkjs, a zero stands for an empty list of signals.
+  const halves = (value) => [toInteger(value) >> 256n, BigInt.asUintN(256, toInteger(value))];
+  const points = [proof.pi_a, proof.pi_b, proof.pi_c].map((point) => point.slice(0, 2).flat());
+  if (proof.curve === "bls12381" || points[0].some((value) => toInteger(value) >= 1n << 256n)) {
+    const lists = [...points.map((numbers) => numbers.flatMap(halves)), publicSignals.length > 0 ? publicSignals : [0]];
+    return lists.map((list) => `[${list.map(word)}]`).join();
+  }
 
   // The EVM expects the imaginary part of each coordinate first.
   const b = proof.pi_b.slice(0, 2).map(([real, imaginary]) => pair([imaginary, real]));

@@ -51,7 +51,7 @@ export type Delegated = (...values: any[]) => Promise<any>;
 /** A step of the trusted setup, with the arguments of snarkjs. It runs in `zk-prove` if that is installed, and is otherwise delegated. */
 export type SetupStep = Delegated;
 
-/** An element of the scalar field of BN254. A string is decimal, or hexadecimal after `0x`. */
+/** An element of the curve's scalar field. A string is decimal, or hexadecimal after `0x`. */
 export type FieldElement = NumericString | number | bigint;
 
 /** An integer of up to 256 bits, such as an address or a hash. It is reduced modulo the order of the scalar field. */

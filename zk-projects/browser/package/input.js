@@ -1,5 +1,4 @@
 // Converts the caller's numbers. The errors contain no value, because it may be secret.
-import { PRIME } from "./files.js";
 
 const isList = (value) => Array.isArray(value) || ArrayBuffer.isView(value);
 const isBus = (value) => typeof value === "object" && value !== null && !isList(value);
@@ -19,7 +18,7 @@ export function readSignals(input) {
       const number = toInteger(value);
       if (number === undefined) throw new Error(`the input "${path}" is not an integer. Pass a number above 2^53 as a BigInt or a string`);
       if (!signals.has(signal)) signals.set(signal, []);
-      signals.get(signal).push(((number % PRIME) + PRIME) % PRIME);
+      signals.get(signal).push(number);
     }
   }
 

@@ -136,3 +136,13 @@ export async function prove(program, key, wires) {
   if (result.status === REJECTED) throw new Error(result.messages.join("\n"));
   return result.status === 0 ? JSON.parse(result.output) : undefined;
 }
+
+/** Returns the verdict for the JSON texts of a verification key, public signals and a proof, or `undefined` if the program gave up. */
+export async function verify(program, documents) {
+  const [key, signals] = documents.map((document) => Buffer.byteLength(document));
+  const result = await execute(program, ["js-package", "verify", `--key-bytes=${key}`, `--public-bytes=${signals}`], documents);
+  report("verification", program, result);
+
+  if (result.status === REJECTED) throw new Error(result.messages.join("\n"));
+  return result.status === 0 ? JSON.parse(result.output) : undefined;
+}

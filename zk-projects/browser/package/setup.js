@@ -38,7 +38,7 @@ function steps(group, describers) {
     const program = await findProgram();
     if (!program) return delegate(group, name, ...values);
 
-    // snarkjs knows further curves, and accepts the insecure setups that many tests use. So it has
+    // snarkjs accepts the insecure setups that many tests use. So it has
     // the last word on each rejection, and no result depends on which programs are installed.
     try {
       const result = await run(program, describe(...values));
@@ -52,7 +52,7 @@ function steps(group, describers) {
 }
 
 /** Runs a step. Returns the verdict of a verification, or the hash of a circuit or a contribution. */
-async function run(program, { command, sources, target, operands = [], name, logger }) {
+export async function run(program, { command, sources, target, operands = [], name, logger }) {
   const fs = builtin("fs/promises");
   const { join } = builtin("path");
   const directory = await fs.mkdtemp(join(builtin("os").tmpdir(), "keyproof-"));

@@ -22,9 +22,11 @@ export function namespace(group, own, delegated = []) {
     functions[name] = (...values) => {
       debug(`${group}.${name}: keyproof-prover`);
 
-      // Callers terminate this global after a proof. ffjavascript sets it to null when it loads, and
+      // Callers terminate these globals after a proof. ffjavascript sets each to null when it loads, and
       // from then on would mistake any other value for its cached curve.
-      if (globalThis.curve_bn128 === undefined) globalThis.curve_bn128 = idleCurve;
+      for (const curve of ["curve_bn128", "curve_bls12381"]) {
+        if (globalThis[curve] === undefined) globalThis[curve] = idleCurve;
+      }
       return implementation(...values);
     };
   }

@@ -18,7 +18,7 @@ mod voting;
 
 use std::cell::RefCell;
 
-use bn254::Wiped;
+use curves::Wiped;
 
 thread_local! {
     static ARGUMENTS: RefCell<Vec<Wiped<u8>>> = const { RefCell::new(Vec::new()) };

@@ -117,6 +117,33 @@ test("old programs and buses give the witness of zk-prove", async () => {
   await assert.rejects(witnessOf(wtns, { ...weighted, limit: 1 }, oldest), /Assert Failed/);
 });
 
+test("BLS12-381 works in zk-prove, or else in snarkjs", async (context) => {
+  const file = (name) => source(`proof/tests/golden/bls12-381/ranges/${name}`);
+  const key = readJson(file("verification_key.json"));
+  assert.deepEqual(await witnessOf(wtns, input, file("circuit.wasm")), readFileSync(file("witness.wtns")));
+  await assert.rejects(groth16.fullProve(input, wasm, file("final.zkey")), /circuit is for BN254, but the key is for BLS12-381/);
+
+  const program = `
+    import assert from "node:assert/strict";
+    import { groth16, zKey } from "keyproof-prover";
+    const zkey = "${file("final.zkey")}";
+    const { proof, publicSignals } = await groth16.fullProve(${JSON.stringify(input)}, "${file("circuit.wasm")}", zkey);
+    const key = await zKey.exportVerificationKey(zkey);
+    assert.deepEqual(key, ${JSON.stringify(key)});
+    assert.equal(await groth16.verify(key, publicSignals, proof), true);
+    assert.equal(await groth16.verify(key, ["1", "2"], proof), false);
+    await globalThis.curve_bls12381.terminate();`;
+  if (!isNative) {
+    assert.throws(() => traceCalls(program), /BLS12-381.*install zk-prove/);
+    symlinkSync(source("node_modules/snarkjs"), "node_modules/snarkjs-original");
+    context.after(() => rmSync("node_modules/snarkjs-original"));
+  }
+  assert.equal(traceCalls(program).includes("delegated to snarkjs"), !isNative);
+
+  const calldata = await groth16.exportSolidityCallData(readJson(file("proof.json")), readJson(file("public.json")));
+  assert.equal(calldata, run(`zkesc ${file("public.json")} ${file("proof.json")}`).trim());
+});
+
 test("a logger gets the circuit's log", async () => {
   const lines = [];
   const program = source("lib/frontends/circom/golden/labelled-2.0.8.wasm");

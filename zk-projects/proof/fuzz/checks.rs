@@ -5,18 +5,30 @@
 
 #![allow(dead_code, reason = "each fuzz target uses its own part")]
 
-use proof::files::{json, r1cs, wtns, zkey};
+use proof::files::{curve_of, json, r1cs, wtns, zkey};
 use proof::prove::Prover;
 use proof::verify::Verifier;
+use proof::{Curve, CurveName, with_curve};
+
+/// Calls a check with the curve that the data names.
+macro_rules! checks {
+    ($($name:ident => $check:ident),*) => {$(
+        pub(crate) fn $name(data: &[u8]) {
+            with_curve!(curve_of(data).unwrap_or(CurveName::Bn254), E => $check::<E>(data));
+        }
+    )*};
+}
+
+checks!(r1cs => check_r1cs, wtns => check_wtns, zkey => check_zkey, ptau => check_ptau, json => check_json);
 
 /// Reads `data` as a constraint system.
-pub(crate) fn r1cs(data: &[u8]) {
-    let Ok((system, labels)) = r1cs::read(data) else {
+fn check_r1cs<E: Curve>(data: &[u8]) {
+    let Ok((system, labels)) = r1cs::read_for::<E>(data) else {
         return;
     };
     let mut out = Vec::new();
     r1cs::write(&system, &labels, &mut out).expect("writing to memory does not fail");
-    assert_eq!(r1cs::read(&out), Ok((system.clone(), labels)));
+    assert_eq!(r1cs::read_for::<E>(&out), Ok((system.clone(), labels)));
     assert!(
         out.len() <= data.len(),
         "the written file is longer than the original"
@@ -25,54 +37,57 @@ pub(crate) fn r1cs(data: &[u8]) {
 }
 
 /// Reads `data` as a witness.
-pub(crate) fn wtns(data: &[u8]) {
-    let Ok(wires) = wtns::read(data) else { return };
+fn check_wtns<E: Curve>(data: &[u8]) {
+    let Ok(wires) = wtns::read_for::<E::Fr>(data) else {
+        return;
+    };
     let mut out = Vec::new();
     wtns::write(&wires, &mut out).expect("writing to memory does not fail");
-    assert_eq!(wtns::read(&out), Ok(wires));
+    assert_eq!(wtns::read_for::<E::Fr>(&out), Ok(wires));
 }
 
 /// Reads `data` as a proving key and creates a verifier and a prover from the key. No step may
 /// panic.
-pub(crate) fn zkey(data: &[u8]) {
-    let Ok(key) = zkey::read(data) else { return };
-    assert_eq!(zkey::read_verifying_key(data).as_ref(), Ok(&key.verifying));
+fn check_zkey<E: Curve>(data: &[u8]) {
+    let Ok(key) = zkey::read_for::<E>(data) else {
+        return;
+    };
     let mut out = Vec::new();
     zkey::write(&key, &mut out).expect("names from a file fit into a file");
-    assert_eq!(zkey::read(&out).as_ref(), Ok(&key));
+    assert_eq!(zkey::read_for::<E>(&out).as_ref(), Ok(&key));
     let _refused = Verifier::new(key.verifying.clone());
     let _refused = Prover::new(key);
 }
 
 /// Reads `data` as powers of tau.
-pub(crate) fn ptau(data: &[u8]) {
-    let Ok(file) = ptau::Ptau::parse(data) else {
+fn check_ptau<E: Curve>(data: &[u8]) {
+    let Ok(file) = ptau::Ptau::<E>::parse(data) else {
         return;
     };
     let Ok(powers) = file.powers() else { return };
     let mut out = Vec::new();
     ptau::write(&powers, &mut out).expect("names from a file fit into a file");
-    let again = ptau::Ptau::parse(&out).and_then(|file| file.powers());
+    let again = ptau::Ptau::<E>::parse(&out).and_then(|file| file.powers());
     assert_eq!(again, Ok(powers));
 }
 
 /// Reads `data` as each of snarkjs' JSON documents.
-pub(crate) fn json(data: &[u8]) {
-    if let Ok(proof) = json::read_proof(data) {
+fn check_json<E: Curve>(data: &[u8]) {
+    if let Ok(proof) = json::read_proof_for::<E>(data) {
         assert_eq!(
-            json::read_proof(json::write_proof(&proof).as_bytes()),
+            json::read_proof_for::<E>(json::write_proof(&proof).as_bytes()),
             Ok(proof)
         );
     }
-    if let Ok(inputs) = json::read_public(data) {
+    if let Ok(inputs) = json::read_public_for::<E::Fr>(data) {
         assert_eq!(
-            json::read_public(json::write_public(&inputs).as_bytes()),
+            json::read_public_for::<E::Fr>(json::write_public(&inputs).as_bytes()),
             Ok(inputs)
         );
     }
-    if let Ok(key) = json::read_verifying_key(data)
+    if let Ok(key) = json::read_verifying_key_for::<E>(data)
         && let Ok(text) = json::write_verifying_key(&key)
     {
-        assert_eq!(json::read_verifying_key(text.as_bytes()), Ok(key));
+        assert_eq!(json::read_verifying_key_for::<E>(text.as_bytes()), Ok(key));
     }
 }

@@ -28,7 +28,7 @@
 
 use std::fmt;
 
-use ark_bn254::{Fq, Fr};
+use ark_bn254::Fr;
 use ark_ff::{BigInt, BigInteger, PrimeField};
 use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -61,7 +61,7 @@ pub enum NumberError {
 /// # Errors
 ///
 /// [`NumberError`].
-pub fn parse_decimal<F: Number>(text: &str) -> Result<F, NumberError> {
+pub fn parse_decimal<F: PrimeField>(text: &str) -> Result<F, NumberError> {
     in_field(parse_digits(text, 10)?)
 }
 
@@ -71,7 +71,7 @@ pub fn parse_decimal<F: Number>(text: &str) -> Result<F, NumberError> {
 /// # Errors
 ///
 /// [`NumberError`].
-pub fn parse<F: Number>(text: &str) -> Result<F, NumberError> {
+pub fn parse<F: PrimeField>(text: &str) -> Result<F, NumberError> {
     in_field(parse_integer(text)?)
 }
 
@@ -82,7 +82,7 @@ pub fn parse<F: Number>(text: &str) -> Result<F, NumberError> {
 ///
 /// [`NumberError`].
 pub fn parse_reduced(text: &str) -> Result<Fr, NumberError> {
-    let integer = parse_integer(text)?.ok_or(NumberError::TooLong)?;
+    let integer = parse_integer::<BigInt<4>>(text)?.ok_or(NumberError::TooLong)?;
     Ok(Fr::from_be_bytes_mod_order(&integer.to_bytes_be()))
 }
 
@@ -131,46 +131,40 @@ fn parse_entry(text: &str) -> Result<Fr, NumberError> {
     }
 }
 
-fn in_field<F: Number>(integer: Option<BigInt<4>>) -> Result<F, NumberError> {
+fn in_field<F: PrimeField>(integer: Option<F::BigInt>) -> Result<F, NumberError> {
     let element = integer.and_then(F::from_bigint);
     element.ok_or(NumberError::TooLarge)
 }
 
-fn parse_integer(text: &str) -> Result<Option<BigInt<4>>, NumberError> {
+fn parse_integer<B: BigInteger>(text: &str) -> Result<Option<B>, NumberError> {
     match text.strip_prefix("0x") {
         Some(digits) => parse_digits(digits, 16),
         None => parse_digits(text, 10),
     }
 }
 
-/// Returns `None` for a number of more than 256 bits.
-fn parse_digits(text: &str, radix: u32) -> Result<Option<BigInt<4>>, NumberError> {
+/// Returns `None` for a number that does not fit.
+fn parse_digits<B: BigInteger>(text: &str, radix: u32) -> Result<Option<B>, NumberError> {
     let is_padded_decimal = radix == 10 && text.len() > 1 && text.starts_with('0');
     if text.is_empty() || is_padded_decimal {
         return Err(NumberError::Malformed);
     }
 
     // For each digit, compute `limbs * radix + digit`, the lowest limb first. A carry out of the
-    // last limb means that the number has more than 256 bits.
-    let mut limbs = [0_u64; 4];
+    // last limb means that the number does not fit.
+    let mut limbs = B::default();
     let mut fits = true;
     for digit in text.chars() {
         let mut carry: u128 = digit.to_digit(radix).ok_or(NumberError::Malformed)?.into();
-        for limb in &mut limbs {
+        for limb in limbs.as_mut() {
             let wide = u128::from(*limb) * u128::from(radix) + carry;
             *limb = wide as u64;
             carry = wide >> 64;
         }
         fits &= carry == 0;
     }
-    Ok(fits.then_some(BigInt(limbs)))
+    Ok(fits.then_some(limbs))
 }
-
-/// An element of BN254's base field or scalar field.
-pub trait Number: PrimeField<BigInt = BigInt<4>> {}
-
-impl Number for Fr {}
-impl Number for Fq {}
 
 /// Values that serde writes as decimal strings: field elements, and lists of field elements.
 pub trait Decimal: Sized {
@@ -265,13 +259,13 @@ impl<'de, T: Decimal> Deserialize<'de> for Element<T> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Strict<F>(pub(crate) F);
 
-impl<F: Number> Serialize for Strict<F> {
+impl<F: PrimeField> Serialize for Strict<F> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(&self.0.into_bigint())
     }
 }
 
-impl<'de, F: Number> Deserialize<'de> for Strict<F> {
+impl<'de, F: PrimeField> Deserialize<'de> for Strict<F> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let number = deserializer.deserialize_str(Text {
             read: parse_decimal,
@@ -312,7 +306,7 @@ mod tests {
         assert_eq!(parse_decimal(largest), Ok(-Fr::from(1)));
         assert_eq!(parse_decimal::<Fr>(R), Err(NumberError::TooLarge));
         assert_eq!(
-            parse_decimal::<Fq>(R).map(|number| number.to_string()),
+            parse_decimal::<ark_bn254::Fq>(R).map(|number| number.to_string()),
             Ok(R.to_owned())
         );
         let wraps = format!("{}", num_bigint::BigUint::from(1_u8) << 256);

@@ -4,7 +4,7 @@ pub(crate) mod check;
 pub(crate) mod product;
 pub(crate) mod stream;
 
-use ark_bn254::{Bn254, Fr, G1Affine, G2Affine};
+use curves::{Bn254, Curve, Fr, G1Affine, G2Affine};
 use ptau::source::Source;
 use serde::{Deserialize, Serialize};
 
@@ -19,21 +19,21 @@ pub const MAX_DOMAIN_LOG2: u32 = 27;
 ///
 /// [Groth16]: https://eprint.iacr.org/2016/260
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct VerifyingKey {
+pub struct VerifyingKey<E: Curve = Bn254> {
     /// The secret alpha times the generator of G1.
-    pub alpha_g1: G1Affine,
+    pub alpha_g1: G1Affine<E>,
     /// The secret beta times the generator of G2.
-    pub beta_g2: G2Affine,
+    pub beta_g2: G2Affine<E>,
     /// The secret gamma times the generator of G2. In keys of snarkjs' ceremonies, gamma is 1.
-    pub gamma_g2: G2Affine,
+    pub gamma_g2: G2Affine<E>,
     /// The secret delta times the generator of G2.
-    pub delta_g2: G2Affine,
+    pub delta_g2: G2Affine<E>,
     /// `(beta A_i + alpha B_i + C_i) / gamma`, as one point for the constant 1 and one for each
     /// public input.
-    pub ic: Vec<G1Affine>,
+    pub ic: Vec<G1Affine<E>>,
 }
 
-impl VerifyingKey {
+impl<E: Curve> VerifyingKey<E> {
     /// Returns the number of public inputs.
     #[must_use]
     pub fn num_public(&self) -> usize {
@@ -41,8 +41,8 @@ impl VerifyingKey {
     }
 }
 
-impl From<VerifyingKey> for ark_groth16::VerifyingKey<Bn254> {
-    fn from(key: VerifyingKey) -> Self {
+impl<E: Curve> From<VerifyingKey<E>> for ark_groth16::VerifyingKey<E> {
+    fn from(key: VerifyingKey<E>) -> Self {
         Self {
             alpha_g1: key.alpha_g1,
             beta_g2: key.beta_g2,
@@ -53,8 +53,8 @@ impl From<VerifyingKey> for ark_groth16::VerifyingKey<Bn254> {
     }
 }
 
-impl From<ark_groth16::VerifyingKey<Bn254>> for VerifyingKey {
-    fn from(key: ark_groth16::VerifyingKey<Bn254>) -> Self {
+impl<E: Curve> From<ark_groth16::VerifyingKey<E>> for VerifyingKey<E> {
+    fn from(key: ark_groth16::VerifyingKey<E>) -> Self {
         Self {
             alpha_g1: key.alpha_g1,
             beta_g2: key.beta_g2,
@@ -91,7 +91,7 @@ pub enum MatrixName {
 
 /// One coefficient of the matrix A or B, as a `.zkey` lists them.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Coefficient {
+pub struct Coefficient<F = Fr<Bn254>> {
     /// The matrix that contains the coefficient.
     pub matrix: MatrixName,
     /// The row: the constraint's index.
@@ -99,41 +99,41 @@ pub struct Coefficient {
     /// The column: the wire's index.
     pub wire: u32,
     /// The coefficient itself, without the Montgomery factors that a `.zkey` file stores with it.
-    pub value: Fr,
+    pub value: F,
 }
 
 /// A proving key: the content of a `.zkey`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ProvingKey {
+pub struct ProvingKey<E: Curve = Bn254> {
     /// The verification key that belongs to this proving key.
-    pub verifying: VerifyingKey,
+    pub verifying: VerifyingKey<E>,
     /// The secret beta times the generator of G1.
-    pub beta_g1: G1Affine,
+    pub beta_g1: G1Affine<E>,
     /// The secret delta times the generator of G1.
-    pub delta_g1: G1Affine,
+    pub delta_g1: G1Affine<E>,
     /// Number of wires, including the wire of the constant 1.
     pub wires: u32,
     /// Size of the evaluation domain, a power of two.
     pub domain_size: u32,
     /// The coefficients of the matrices A and B, in the file's order. After the circuit's
     /// constraints, A has one row for the constant 1 and one for each public input.
-    pub coefficients: Vec<Coefficient>,
+    pub coefficients: Vec<Coefficient<Fr<E>>>,
     /// For each wire, the polynomial of its column in A, evaluated at tau, as a point of G1.
-    pub a_g1: Vec<G1Affine>,
+    pub a_g1: Vec<G1Affine<E>>,
     /// For each wire, the polynomial of its column in B, evaluated at tau, as a point of G1.
-    pub b_g1: Vec<G1Affine>,
+    pub b_g1: Vec<G1Affine<E>>,
     /// For each wire, the polynomial of its column in B, evaluated at tau, as a point of G2.
-    pub b_g2: Vec<G2Affine>,
+    pub b_g2: Vec<G2Affine<E>>,
     /// `(beta A_i + alpha B_i + C_i) / delta` for each private wire i, as a point of G1.
-    pub l_g1: Vec<G1Affine>,
+    pub l_g1: Vec<G1Affine<E>>,
     /// `domain_size` points for the quotient polynomial: the Lagrange polynomials on a coset of
     /// the domain, evaluated at tau and divided by delta.
-    pub h_g1: Vec<G1Affine>,
+    pub h_g1: Vec<G1Affine<E>>,
     /// The circuit's hash and the contributions.
-    pub ceremony: Ceremony,
+    pub ceremony: Ceremony<E>,
 }
 
-impl ProvingKey {
+impl<E: Curve> ProvingKey<E> {
     /// Returns the number of public inputs.
     #[must_use]
     pub fn num_public(&self) -> usize {
@@ -156,24 +156,24 @@ impl ProvingKey {
 
 /// The record of a key's ceremony (phase 2 of the setup).
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Ceremony {
+pub struct Ceremony<E: Curve = Bn254> {
     /// Blake2b-512 hash over the key's points before the first contribution.
     pub circuit_hash: [u8; 64],
     /// The contributions, oldest first.
-    pub contributions: Vec<Contribution>,
+    pub contributions: Vec<Contribution<E>>,
 }
 
 /// One contribution to the secret delta.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Contribution {
+pub struct Contribution<E: Curve = Bn254> {
     /// delta after the contribution, as a point of G1.
-    pub delta_after: G1Affine,
+    pub delta_after: G1Affine<E>,
     /// A random point of G1.
-    pub g1_s: G1Affine,
+    pub g1_s: G1Affine<E>,
     /// `g1_s` times the contribution's secret.
-    pub g1_sx: G1Affine,
+    pub g1_sx: G1Affine<E>,
     /// The contribution's secret times a point of G2 that is derived from `transcript`.
-    pub g2_spx: G2Affine,
+    pub g2_spx: G2Affine<E>,
     /// Blake2b-512 hash over the circuit's hash, all earlier contributions, `g1_s` and `g1_sx`.
     pub transcript: [u8; 64],
     /// The origin of the contribution's secret: random numbers of a person, or a public beacon.

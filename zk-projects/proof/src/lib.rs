@@ -1,5 +1,6 @@
-//! The Groth16 zk-SNARK over BN254 ([Groth 2016](https://eprint.iacr.org/2016/260), section 3.2):
-//! trusted setup, prover, verifier, Solidity verifier contracts, and snarkjs' file formats.
+//! The Groth16 zk-SNARK over BN254 and BLS12-381 ([Groth 2016](https://eprint.iacr.org/2016/260),
+//! section 3.2): trusted setup, prover, verifier, Solidity verifier contracts, and snarkjs' file
+//! formats.
 //!
 //! # Prove a Circom circuit
 //!
@@ -44,6 +45,10 @@
 //! The example's files are in `tests/golden/ranges`. Build with `--release`. For a single proof
 //! with a large key, [`prove::prove_from_file`] needs less memory.
 //!
+//! The example is for BN254. Each of its readers has a twin for any curve, such as
+//! `zkey::read_for::<Bls12_381>`. [`files::curve_of`] tells a file's curve, and [`with_curve`]
+//! turns that into a type.
+//!
 //! # Read the code
 //!
 //! 1. `examples/prove.rs`: a circuit, its key, a proof and a forgery. Run it with `cargo run
@@ -69,6 +74,33 @@ pub mod solidity;
 pub mod statement;
 pub mod verify;
 
+#[doc(no_inline)]
+pub use curves::{Bls12_381, Bn254, Curve, CurveName, with_curve};
+
 /// The random numbers of the operating system, for proofs and keys.
 #[doc(no_inline)]
 pub use ark_std::rand::rngs::OsRng;
+
+curves::compile_for_each_curve!(E =>
+    files::json::read_proof_for::<E>,
+    files::json::read_verifying_key_for::<E>,
+    files::json::write_proof::<E>,
+    files::json::write_verifying_key::<E>,
+    files::r1cs::read_for::<E>,
+    files::wtns::read_for::<curves::Fr<E>>,
+    files::zkey::KeyFile::<E>::check_subgroup,
+    files::zkey::KeyFile::<E>::checks_digest,
+    files::zkey::KeyFile::<E>::difference_from,
+    files::zkey::read_for::<E>,
+    files::zkey::write::<E>,
+    prove::Prover::<E>::new,
+    prove::Prover::<E>::prove_constraints,
+    prove::prove_from_file::<E>,
+    r1cs::R1cs::<E>::digest,
+    setup::contribute::beacon::<E>,
+    setup::contribute::contribute::<E>,
+    setup::insecure_setup::<E>,
+    setup::verify::verify::<E>,
+    solidity::words::<E>,
+    verify::Verifier::<E>::new,
+);

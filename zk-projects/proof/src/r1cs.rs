@@ -7,32 +7,31 @@
 
 mod digest;
 
-use ark_bn254::Fr;
-use ark_ff::Zero;
 use ark_relations::gr1cs::predicate::{Predicate, PredicateConstraintSystem};
 use ark_relations::gr1cs::{ConstraintSystemRef, R1CS_PREDICATE_LABEL, SynthesisError};
+use curves::{Bn254, Curve, Fr, ScalarField};
 
 /// One entry of a matrix.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Term {
+pub struct Term<F = Fr<Bn254>> {
     /// The column, which is the number of a wire.
     pub wire: u32,
     /// The coefficient of the wire.
-    pub coefficient: Fr,
+    pub coefficient: F,
 }
 
 /// A sparse matrix, row after row. The order of the terms within a row is kept, because a key file
 /// lists its coefficients in this order.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Matrix {
-    terms: Vec<Term>,
+pub struct Matrix<F = Fr<Bn254>> {
+    terms: Vec<Term<F>>,
     /// For each row: the index in `terms` after its last term.
     ends: Vec<usize>,
 }
 
-impl Matrix {
+impl<F> Matrix<F> {
     /// Appends a row.
-    pub fn push_row(&mut self, row: impl IntoIterator<Item = Term>) {
+    pub fn push_row(&mut self, row: impl IntoIterator<Item = Term<F>>) {
         self.terms.extend(row);
         self.ends.push(self.terms.len());
     }
@@ -56,7 +55,7 @@ impl Matrix {
     }
 
     /// Returns the rows in order.
-    pub fn rows(&self) -> impl Iterator<Item = &[Term]> + Clone + '_ {
+    pub fn rows(&self) -> impl Iterator<Item = &[Term<F>]> + Clone + '_ {
         let starts = std::iter::once(0).chain(self.ends.iter().copied());
         starts
             .zip(&self.ends)
@@ -69,22 +68,22 @@ impl Matrix {
     ///
     /// If there are fewer rows.
     #[must_use]
-    pub fn row(&self, index: usize) -> &[Term] {
+    pub fn row(&self, index: usize) -> &[Term<F>] {
         let start = if index == 0 { 0 } else { self.ends[index - 1] };
         &self.terms[start..self.ends[index]]
     }
 }
 
 /// Returns the sum of a row's terms for given values of the wires.
-pub(crate) fn evaluate(row: &[Term], wires: &[Fr]) -> Fr {
-    row.iter().fold(Fr::zero(), |sum, term| {
-        sum + term.coefficient * wires[term.wire as usize]
+pub(crate) fn evaluate<F: ScalarField>(row: &[Term<F>], wires: &[F]) -> F {
+    row.iter().fold(F::zero(), |sum, term| {
+        sum.plus(&term.coefficient.times(&wires[term.wire as usize]))
     })
 }
 
 /// A constraint system.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct R1cs {
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct R1cs<E: Curve = Bn254> {
     /// Number of wires, including the wire of the constant 1.
     pub wires: u32,
     /// Number of public outputs of a circom circuit; they come before its inputs. Zero for
@@ -95,11 +94,25 @@ pub struct R1cs {
     /// Number of private inputs, which are the wires after the public ones.
     pub private_inputs: u32,
     /// The matrix of the left factors.
-    pub a: Matrix,
+    pub a: Matrix<Fr<E>>,
     /// The matrix of the right factors.
-    pub b: Matrix,
+    pub b: Matrix<Fr<E>>,
     /// The matrix of the products.
-    pub c: Matrix,
+    pub c: Matrix<Fr<E>>,
+}
+
+impl<E: Curve> Default for R1cs<E> {
+    fn default() -> Self {
+        Self {
+            wires: 0,
+            public_outputs: 0,
+            public_inputs: 0,
+            private_inputs: 0,
+            a: Matrix::default(),
+            b: Matrix::default(),
+            c: Matrix::default(),
+        }
+    }
 }
 
 impl R1cs {
@@ -119,7 +132,7 @@ impl R1cs {
     ///
     /// If there are more than 2^32 wires.
     pub fn from_constraint_system(
-        system: &ConstraintSystemRef<Fr>,
+        system: &ConstraintSystemRef<Fr<Bn254>>,
     ) -> Result<Self, SynthesisError> {
         if unsupported_predicate(system).is_some() {
             return Err(SynthesisError::PredicateNotFound);
@@ -141,7 +154,9 @@ impl R1cs {
             c: canonical_matrix(c),
         })
     }
+}
 
+impl<E: Curve> R1cs<E> {
     /// Returns the number of public values: outputs and inputs.
     #[must_use]
     pub fn num_public(&self) -> u32 {
@@ -160,7 +175,8 @@ impl R1cs {
     ///
     /// If the number of values is not [`Self::wires`].
     #[must_use]
-    pub fn first_unsatisfied(&self, wires: &[Fr]) -> Option<usize> {
+    #[inline(never)]
+    pub fn first_unsatisfied(&self, wires: &[Fr<E>]) -> Option<usize> {
         assert_eq!(wires.len(), self.wires as usize, "one value for each wire");
         let mut rows = self.a.rows().zip(self.b.rows()).zip(self.c.rows());
         rows.position(|((a, b), c)| evaluate(a, wires) * evaluate(b, wires) != evaluate(c, wires))
@@ -168,9 +184,10 @@ impl R1cs {
 }
 
 /// Returns the label of a predicate that [`R1cs`] cannot represent, if the system uses one.
-pub(crate) fn unsupported_predicate(system: &ConstraintSystemRef<Fr>) -> Option<String> {
+pub(crate) fn unsupported_predicate(system: &ConstraintSystemRef<Fr<Bn254>>) -> Option<String> {
     // A circuit can register any polynomial under the label of R1CS.
-    let standard = PredicateConstraintSystem::<Fr>::new_r1cs().expect("arkworks defines R1CS");
+    let standard =
+        PredicateConstraintSystem::<Fr<Bn254>>::new_r1cs().expect("arkworks defines R1CS");
     let is_standard = matches!(
         (system.get_predicate_type(R1CS_PREDICATE_LABEL), standard.get_predicate()),
         (Some(Predicate::Polynomial(found)), Predicate::Polynomial(expected))
@@ -184,7 +201,7 @@ pub(crate) fn unsupported_predicate(system: &ConstraintSystemRef<Fr>) -> Option<
     counts.find_map(|(label, count)| (label != R1CS_PREDICATE_LABEL && count > 0).then_some(label))
 }
 
-fn canonical_matrix(rows: &[Vec<(Fr, usize)>]) -> Matrix {
+fn canonical_matrix(rows: &[Vec<(Fr<Bn254>, usize)>]) -> Matrix {
     let mut matrix = Matrix::default();
     for row in rows {
         matrix.push_row(canonical(row.iter().map(|(coefficient, wire)| Term {
@@ -196,8 +213,8 @@ fn canonical_matrix(rows: &[Vec<(Fr, usize)>]) -> Matrix {
 }
 
 /// Returns a row's terms ordered by wire, each wire once, without coefficients of zero.
-pub(crate) fn canonical(row: impl IntoIterator<Item = Term>) -> Vec<Term> {
-    let mut terms: Vec<Term> = row.into_iter().collect();
+pub(crate) fn canonical<F: ScalarField>(row: impl IntoIterator<Item = Term<F>>) -> Vec<Term<F>> {
+    let mut terms: Vec<Term<F>> = row.into_iter().collect();
     terms.sort_by_key(|term| term.wire);
     terms.dedup_by(|next, kept| {
         let same = next.wire == kept.wire;

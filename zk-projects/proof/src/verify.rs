@@ -21,33 +21,34 @@
 //!
 //! [Groth16]: https://eprint.iacr.org/2016/260
 
-use ark_bn254::{Bn254, Fr, G1Affine, G2Affine};
+use ark_ec::short_weierstrass::Affine;
 use ark_ff::{BigInteger, PrimeField};
 use ark_groth16::{Groth16, PreparedVerifyingKey, prepare_verifying_key};
+use curves::{Bn254, Curve, Fr, G1Affine, G2Affine, Group};
 
 use crate::key::{KeyError, VerifyingKey};
 use crate::statement::{Range, Statement};
-use bn254::curve::{EncodingError, Point};
+use curves::encoding::{EncodingError, Point};
 
 /// A Groth16 proof.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Proof {
+pub struct Proof<E: Curve = Bn254> {
     /// The point A of the proof.
-    pub a: G1Affine,
+    pub a: G1Affine<E>,
     /// The point B of the proof.
-    pub b: G2Affine,
+    pub b: G2Affine<E>,
     /// The point C of the proof.
-    pub c: G1Affine,
+    pub c: G1Affine<E>,
 }
 
-impl From<Proof> for ark_groth16::Proof<Bn254> {
-    fn from(Proof { a, b, c }: Proof) -> Self {
+impl<E: Curve> From<Proof<E>> for ark_groth16::Proof<E> {
+    fn from(Proof { a, b, c }: Proof<E>) -> Self {
         Self { a, b, c }
     }
 }
 
-impl From<ark_groth16::Proof<Bn254>> for Proof {
-    fn from(ark_groth16::Proof { a, b, c }: ark_groth16::Proof<Bn254>) -> Self {
+impl<E: Curve> From<ark_groth16::Proof<E>> for Proof<E> {
+    fn from(ark_groth16::Proof { a, b, c }: ark_groth16::Proof<E>) -> Self {
         Self { a, b, c }
     }
 }
@@ -105,27 +106,28 @@ pub enum VerifierError {
 
 /// A verification key with precomputed pairings.
 #[derive(Debug, Clone)]
-pub struct Verifier {
-    key: VerifyingKey,
-    prepared: PreparedVerifyingKey<Bn254>,
+pub struct Verifier<E: Curve = Bn254> {
+    key: VerifyingKey<E>,
+    prepared: PreparedVerifyingKey<E>,
     /// Name and allowed range of each public input, in order. Empty if no ranges were set.
     ranges: Vec<(String, Range)>,
 }
 
-impl Verifier {
+impl<E: Curve> Verifier<E> {
     /// Prepares a key for proofs of any circuit; its public inputs may have any values of the
     /// field.
     ///
     /// # Errors
     ///
     /// [`KeyError`] if the key must not be used.
-    pub fn new(key: VerifyingKey) -> Result<Self, KeyError> {
+    #[inline(never)]
+    pub fn new(key: VerifyingKey<E>) -> Result<Self, KeyError> {
         key.check()?;
         Ok(Self::from_checked(key))
     }
 
     /// Prepares a key that was checked before.
-    pub(crate) fn from_checked(key: VerifyingKey) -> Self {
+    pub(crate) fn from_checked(key: VerifyingKey<E>) -> Self {
         Self {
             prepared: prepare_verifying_key(&key.clone().into()),
             ranges: Vec::new(),
@@ -133,6 +135,69 @@ impl Verifier {
         }
     }
 
+    /// Sets the name and the allowed range of each public input, in order. Inputs without an entry
+    /// may be any field element.
+    #[must_use]
+    pub fn with_ranges(self, ranges: impl IntoIterator<Item = (String, Range)>) -> Self {
+        let ranges = ranges.into_iter().collect();
+        Self { ranges, ..self }
+    }
+
+    /// Returns the verification key.
+    #[must_use]
+    pub fn key(&self) -> &VerifyingKey<E> {
+        &self.key
+    }
+
+    /// Verifies a proof of public inputs in the statement's order.
+    ///
+    /// # Errors
+    ///
+    /// [`VerifyError`]: the proof is not valid.
+    #[inline(never)]
+    pub fn verify(&self, inputs: &[Fr<E>], proof: &Proof<E>) -> Result<(), VerifyError> {
+        // ark-groth16 ignores surplus inputs, so a caller could otherwise trust a value that the
+        // proof does not cover.
+        self.check_inputs(inputs)?;
+        // Soundness is proved only for elements of G1 and G2. On other points, the pairing
+        // computation need not be bilinear.
+        check_point("A", proof.a)?;
+        check_point("B", proof.b)?;
+        check_point("C", proof.c)?;
+
+        // Vfy of Groth16, section 3.2: the QAP identity A(X) B(X) - C(X) = h(X) t(X), checked in
+        // the exponent at the secret point tau. alpha and beta force all three points to use the
+        // same wire values. gamma and delta separate the public inputs' term from the proof's C,
+        // which could otherwise cancel it.
+        if Groth16::<E>::verify_proof(&self.prepared, &(*proof).into(), inputs) == Ok(true) {
+            Ok(())
+        } else {
+            Err(VerifyError::Rejected)
+        }
+    }
+
+    fn check_inputs(&self, inputs: &[Fr<E>]) -> Result<(), VerifyError> {
+        let found = inputs.len();
+        let expected = self.key.num_public();
+        if found != expected {
+            return Err(VerifyError::Inputs { found, expected });
+        }
+
+        for (value, (name, range)) in inputs.iter().zip(&self.ranges) {
+            if let Range::Bits(bits) = *range
+                && value.into_bigint().num_bits() > bits
+            {
+                return Err(VerifyError::OutOfRange {
+                    name: name.clone(),
+                    bits,
+                });
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Verifier {
     /// Prepares a key for proofs of a statement. The verifier also checks the range of each public
     /// input.
     ///
@@ -154,81 +219,15 @@ impl Verifier {
         let inputs = S::PUBLIC_INPUTS.iter();
         Ok(verifier.with_ranges(inputs.map(|input| (input.name.to_owned(), input.range))))
     }
-
-    /// Sets the name and the allowed range of each public input, in order. Inputs without an entry
-    /// may be any field element.
-    #[must_use]
-    pub fn with_ranges(self, ranges: impl IntoIterator<Item = (String, Range)>) -> Self {
-        let ranges = ranges.into_iter().collect();
-        Self { ranges, ..self }
-    }
-
-    /// Returns the verification key.
-    #[must_use]
-    pub fn key(&self) -> &VerifyingKey {
-        &self.key
-    }
-
-    /// Verifies a proof of public inputs in the statement's order.
-    ///
-    /// # Errors
-    ///
-    /// [`VerifyError`]: the proof is not valid.
-    pub fn verify(&self, inputs: &[Fr], proof: &Proof) -> Result<(), VerifyError> {
-        // ark-groth16 ignores surplus inputs, so a caller could otherwise trust a value that the
-        // proof does not cover.
-        self.check_inputs(inputs)?;
-        // Soundness is proved only for elements of G1 and G2. On other points, the pairing
-        // computation need not be bilinear.
-        check_points(proof)?;
-
-        // Vfy of Groth16, section 3.2: the QAP identity A(X) B(X) - C(X) = h(X) t(X), checked in
-        // the exponent at the secret point tau. alpha and beta force all three points to use the
-        // same wire values. gamma and delta separate the public inputs' term from the proof's C,
-        // which could otherwise cancel it.
-        if Groth16::<Bn254>::verify_proof(&self.prepared, &(*proof).into(), inputs) == Ok(true) {
-            Ok(())
-        } else {
-            Err(VerifyError::Rejected)
-        }
-    }
-
-    fn check_inputs(&self, inputs: &[Fr]) -> Result<(), VerifyError> {
-        let found = inputs.len();
-        let expected = self.key.num_public();
-        if found != expected {
-            return Err(VerifyError::Inputs { found, expected });
-        }
-
-        for (value, (name, range)) in inputs.iter().zip(&self.ranges) {
-            if let Range::Bits(bits) = *range
-                && value.into_bigint().num_bits() > bits
-            {
-                return Err(VerifyError::OutOfRange {
-                    name: name.clone(),
-                    bits,
-                });
-            }
-        }
-        Ok(())
-    }
 }
 
-fn check_points(proof: &Proof) -> Result<(), VerifyError> {
-    let invalid = |name, error| Err(VerifyError::Point { name, error });
-
-    if !proof.a.is_on_curve() {
-        return invalid("A", EncodingError::NotOnCurve);
-    }
-    if !proof.b.is_on_curve() {
-        return invalid("B", EncodingError::NotOnCurve);
-    }
-    // A and C need no such check: in G1, every point of the curve is in the subgroup.
-    if !proof.b.in_subgroup() {
-        return invalid("B", EncodingError::NotInSubgroup);
-    }
-    if !proof.c.is_on_curve() {
-        return invalid("C", EncodingError::NotOnCurve);
-    }
-    Ok(())
+fn check_point<P: Group>(name: &'static str, point: Affine<P>) -> Result<(), VerifyError> {
+    let error = if !point.is_on_curve() {
+        EncodingError::NotOnCurve
+    } else if !point.in_subgroup() {
+        EncodingError::NotInSubgroup
+    } else {
+        return Ok(());
+    };
+    Err(VerifyError::Point { name, error })
 }

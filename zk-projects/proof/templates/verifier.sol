@@ -1,11 +1,11 @@
 {#- An askama template. `Source` in src/solidity/source.rs has its variables. -#}
 {%- macro parameters() -%}
-{% if in_array %}, uint256[{{ names.len() }}] calldata inputs{% else %}{% for name in names %}, uint256 {{ name }}{% endfor %}{% endif %}
+{% if in_array %}, uint256[{{ input_words }}] calldata inputs{% else %}{% for name in names %}, uint256 {{ name }}{% endfor %}{% endif %}
 {%- endmacro -%}
 // SPDX-License-Identifier: MIT OR Apache-2.0
 pragma solidity {% if reverts %}^0.8.8{% else %}>=0.5.14 <0.9.0{% endif %};
 
-/// @title Verifier of Groth16 proofs over BN254 for one key
+/// @title Verifier of Groth16 proofs over {{ curve }} for one key
 {%- if reverts %}
 /// @notice `verify` and `verifyUnpacked` return if the proof is valid for the public inputs, and revert otherwise. `setup` returns
 ///         how the key was created: a person who created the key alone can forge proofs.
@@ -13,8 +13,13 @@ pragma solidity {% if reverts %}^0.8.8{% else %}>=0.5.14 <0.9.0{% endif %};
 /// @notice `verifyProof` has the interface of snarkjs' verifiers. The caller must check its result. `setup` returns how the key was
 ///         created: a person who created the key alone can forge proofs.
 {%- endif %}
+{%- if self.is_bn254() %}
 /// @dev Checks e(-A, B) e(alpha, beta) e(IC0 + sum of input_i IC_i, gamma) e(C, delta) = 1. The precompiles of EIP-196 and EIP-197
 ///      refuse coordinates that are not below q and points that are not on the curve or, in G2, not in the subgroup.
+{%- else %}
+/// @dev Checks e(A, B) e(C, -delta) e(IC0 + sum of input_i IC_i, -gamma) e(alpha, -beta) = 1. The chain needs the precompiles of
+///      EIP-2537. They refuse coordinates that are not below q and points that are not on the curve or not in the subgroup.
+{%- endif %}
 ///      Do not use a proof as an identifier: anyone can turn a valid proof into other valid proofs of the same inputs.
 contract {{ contract }} {
 {%- if reverts %}
@@ -24,13 +29,19 @@ contract {{ contract }} {
     error PrecompileFailed();
     /// The points of the proof are valid, but the proof is not valid for the public inputs.
     error ProofRejected();
-    /// The proof does not have 256 bytes, or the number of public inputs is wrong.
+    /// The proof does not have {{ 32 * self.proof_words() }} bytes, or the number of public inputs is wrong.
     error WrongLength();
 {% endif %}
     // The largest valid public input: r - 1.
+{%- if self.is_bn254() %}
     uint256 private constant LAST = 0x30644e72e131a029b85045b68181585d2833e84879b9709143e1f593f0000000;
     // The modulus of the coordinates.
     uint256 private constant Q = 0x30644e72e131a029b85045b68181585d97816a916871ca8d3c208c16d87cfd47;
+{%- else %}
+    uint256 private constant LAST = 0x73eda753299d7d483339d80809a1d80553bda402fffe5bfeffffffff00000000;
+    // Twice the price of four pairs. For an invalid point, the precompile consumes all gas that it is given.
+    uint256 private constant PAIRING_GAS = 336200;
+{%- endif %}
 {%- if reverts %}
     // Selectors of the errors, padded to 32 bytes.
     uint256 private constant NOT_IN_FIELD = 0x98664c3700000000000000000000000000000000000000000000000000000000;
@@ -39,7 +50,7 @@ contract {{ contract }} {
 {%- endif %}
     bytes32 private constant SETUP = 0x{{ setup }};
 
-    // The verification key. Each point is x, then y. In G2 the imaginary part of a coordinate comes first, as EIP-197 expects.
+    // The verification key. Each point is x, then y. {% if self.is_bn254() %}In G2 the imaginary part of a coordinate comes first, as EIP-197 expects.{% else %}A number fills two words, and a real part comes first, as EIP-2537 expects.{% endif %}
     bytes private constant KEY =
 {%- for (name, words) in points %}
         // {{ name }}
@@ -49,30 +60,33 @@ contract {{ contract }} {
 {%- endfor %};
 {%- if reverts %}
 
-    /// @param proof A (x, y), B (x imaginary, x real, y imaginary, y real), C (x, y).
+    /// @param proof A (x, y), B {% if self.is_bn254() %}(x imaginary, x real, y imaginary, y real), C (x, y).{% else %}(x real, x imaginary, y real, y imaginary), C (x, y), each number in two words.{% endif %}
 {%- if in_array %}
     /// @param inputs {{ names.join(", ") }}.
 {%- endif %}
-    function verifyUnpacked(uint256[8] calldata proof{{ parameters() }}) external view {
+    function verifyUnpacked(uint256[{{ self.proof_words() }}] calldata proof{{ parameters() }}) external view {
         verifyAndReturn(proof{% if in_array %}, inputs{% else %}{% for name in names %}, {{ name }}{% endfor %}{% endif %});
     }
 
     /// Ends the whole call, and not only this function. It is private so that a derived contract cannot call it.
-    function verifyAndReturn(uint256[8] calldata proof{{ parameters() }}) private view {
+    function verifyAndReturn(uint256[{{ self.proof_words() }}] calldata proof{{ parameters() }}) private view {
 {%- else %}
 
     /// Returns true if the proof is valid for the public inputs.
-    /// @param b The imaginary part of each coordinate comes first.
-{%- if in_array %}
+    /// @param b The {% if self.is_bn254() %}imaginary{% else %}real{% endif %} part of each coordinate comes first.
+{%- if !names.is_empty() %}
     /// @param inputs {{ names.join(", ") }}.
 {%- endif %}
-    function verifyProof(uint256[2] calldata a, uint256[2][2] calldata b, uint256[2] calldata c{{ parameters() }})
+    function verifyProof({% if self.is_bn254() %}uint256[2] calldata a, uint256[2][2] calldata b, uint256[2] calldata c{% else %}uint256[4] calldata a, uint256[8] calldata b, uint256[4] calldata c{% endif %}{{ parameters() }})
         external view returns (bool)
     {
         b; c; // The code reads them through `proof`.
 {%- endif %}
         assembly {
-{%- if in_array %}
+{%- if names.len() < input_words %}
+            // There is no public input, so the list must consist of a zero.
+            if calldataload(inputs) { mstore(0, 0) return(0, 0x20) }
+{%- else if in_array %}
             for { let i := 0 } lt(i, {{ names.len() }}) { i := add(i, 1) } {
 {%- if reverts %}
                 if gt(calldataload(add(inputs, shl(5, i))), LAST) { mstore(0, NOT_IN_FIELD) mstore(4, i) revert(0, 0x24) }
@@ -102,46 +116,7 @@ contract {{ contract }} {
             // The function is external, so b and c follow a in the calldata.
             let proof := a
 {%- endif %}
-            // The sum is at 0x00, and its next term at 0x40. In `key_`, IC0 follows the length, alpha, beta, gamma and delta.
-            let ok := 1
-            mstore(0x00, mload(add(key_, 0x1e0)))
-            mstore(0x20, mload(add(key_, 0x200)))
-{%- if in_array %}
-            for { let i := 0 } lt(i, {{ names.len() }}) { i := add(i, 1) } {
-                let point := add(key_, shl(6, i))
-                mstore(0x40, mload(add(point, 0x220)))
-                mstore(0x60, mload(add(point, 0x240)))
-                mstore(0x80, calldataload(add(inputs, shl(5, i))))
-                ok := and(ok, staticcall(gas(), 7, 0x40, 0x60, 0x40, 0x40))
-                ok := and(ok, staticcall(gas(), 6, 0x00, 0x80, 0x00, 0x40))
-            }
-{%- else %}
-{%- for name in names %}
-            mstore(0x40, mload(add(key_, {{ "{:#x}"|format(0x220 + 0x40 * loop.index0) }})))
-            mstore(0x60, mload(add(key_, {{ "{:#x}"|format(0x240 + 0x40 * loop.index0) }})))
-            mstore(0x80, {{ name }})
-            ok := and(ok, staticcall(gas(), 7, 0x40, 0x60, 0x40, 0x40))
-            ok := and(ok, staticcall(gas(), 6, 0x00, 0x80, 0x00, 0x40))
-{%- endfor %}
-{%- endif %}
-
-            // The four pairs end where the key has alpha and beta:
-            // 0x000 -A, 0x040 B; 0x0c0 C, 0x100 delta; 0x180 sum, 0x1c0 gamma; 0x240 alpha, 0x280 beta.
-            let pairs_ := sub(key_, 0x220)
-            calldatacopy(pairs_, proof, 0x100)
-            // Negate A. If y is larger than q, the result is not below q (modulo 2^256), and the precompile fails.
-            mstore(add(pairs_, 0x20), sub(Q, mload(add(pairs_, 0x20))))
-            mstore(add(pairs_, 0x100), mload(add(key_, 0x160)))
-            mstore(add(pairs_, 0x120), mload(add(key_, 0x180)))
-            mstore(add(pairs_, 0x140), mload(add(key_, 0x1a0)))
-            mstore(add(pairs_, 0x160), mload(add(key_, 0x1c0)))
-            mstore(add(pairs_, 0x180), mload(0x00))
-            mstore(add(pairs_, 0x1a0), mload(0x20))
-            mstore(add(pairs_, 0x1c0), mload(add(key_, 0x0e0)))
-            mstore(add(pairs_, 0x1e0), mload(add(key_, 0x100)))
-            mstore(add(pairs_, 0x200), mload(add(key_, 0x120)))
-            mstore(add(pairs_, 0x220), mload(add(key_, 0x140)))
-            ok := and(ok, staticcall(gas(), 8, pairs_, 0x300, 0, 0x20))
+{% if self.is_bn254() %}{% include "pairing-bn254.yul" %}{% else %}{% include "pairing-bls12-381.yul" %}{% endif %}
 {%- if reverts %}
             // On a chain without the precompile, the call succeeds but returns no data.
             if iszero(and(ok, eq(returndatasize(), 0x20))) {
@@ -164,8 +139,8 @@ contract {{ contract }} {
 
     /// Verifies like `verifyUnpacked`, with the signature of `IVerifier`, which is the same for all keys and proof systems.
     function verify(bytes calldata proof, uint256[] calldata publicInputs) external view {
-        if (proof.length != 0x100 || publicInputs.length != {{ names.len() }}) revert WrongLength();
-        uint256[8] calldata points;
+        if (proof.length != {{ "{:#x}"|format(32 * self.proof_words()) }} || publicInputs.length != {{ names.len() }}) revert WrongLength();
+        uint256[{{ self.proof_words() }}] calldata points;
         uint256[{{ names.len().max(1) }}] calldata inputs; {#- Solidity has no arrays of length 0. #}
         assembly {
             points := proof.offset
@@ -180,7 +155,7 @@ contract {{ contract }} {
     }
 {%- endif %}
 
-    /// Returns the Keccak-256 hash of the key: of alpha, beta, gamma, delta and all IC points.
+    /// Returns the Keccak-256 hash of the key: of {% if self.is_bn254() %}alpha, beta, gamma, delta and all IC points{% else %}the points above{% endif %}.
     function keyHash() external pure returns (bytes32) {
         return keccak256(KEY);
     }

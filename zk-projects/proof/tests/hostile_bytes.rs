@@ -4,6 +4,8 @@
 #![allow(unsafe_code, reason = "an allocator that counts")]
 #![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
 
+#[path = "../../lib/core/ptau/tests/all/common.rs"]
+mod ceremony;
 #[path = "../fuzz/checks.rs"]
 mod checks;
 mod common;
@@ -15,6 +17,8 @@ use proof::files::{json, r1cs, wtns, zkey};
 use proptest::prelude::*;
 
 use common::{golden, powers_of_tau};
+
+type E = proof::Bn254;
 
 /// An allocator that records the size of allocations and uses the system's allocator.
 struct Counting;

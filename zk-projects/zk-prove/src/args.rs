@@ -21,7 +21,7 @@ const EXAMPLES: &str = "Examples:
 Exit codes: 0 done or accepted, 1 failed or rejected, 2 wrong command line, 3 the transaction took effect despite an error, or its outcome is unknown. `audit` has its own.
 Keys, notes and passwords are read from files or prompts, never from arguments. Only the owner may have access to such a file; this is not checked for a keystore and its password, for a witness, or by the commands `groth16` and `wtns`.";
 
-/// zk-SNARKs, from a circuit to a verifier contract (Groth16 over BN254)
+/// zk-SNARKs, from a circuit to a verifier contract (Groth16 over BN254 or BLS12-381)
 #[derive(Debug, Parser)]
 #[command(name = "zk-prove", version, after_help = EXAMPLES, arg_required_else_help = true)]
 #[command(help_template = help_template(), mut_subcommands = if_chosen)]

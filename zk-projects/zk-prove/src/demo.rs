@@ -99,7 +99,7 @@ pub(crate) fn run_applications(
 }
 
 fn run_circuit(name: &Path, input: &Path, output: Output) -> Result<CommandStatus, CliError> {
-    let program = Source::open(name)?.program()?;
+    let program = Source::open(name)?.program::<curves::Bn254>()?;
     let input = paths::read_private(input)?;
     let directory = paths::temporary_directory()?;
     let keys = KeyDirectory::new(directory.path());

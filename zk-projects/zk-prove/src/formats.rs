@@ -7,10 +7,10 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use ark_bn254::Fr;
-use circom::{Calculator, Inputs, Limits, read_inputs};
+use circom::{Calculator, Inputs, Limits, read_inputs_for};
 use command_line::files::{Access, replace};
 use command_line::{quote, text};
+use curves::{Curve, CurveName, ScalarField, with_curve};
 use proof::digest::Digest;
 use proof::files::zkey::KeyFile;
 use proof::files::{json, r1cs, wtns, zkey};
@@ -102,7 +102,7 @@ impl Kind {
         let path = quote(path);
         match (self, expected) {
             (Self::Source, _) => {
-                format!("compile it with `circom {path} --prime bn128 --r1cs --wasm`")
+                format!("compile it with `circom {path} --r1cs --wasm`")
             }
             (Self::Proof, Self::Public) | (Self::Public, Self::Proof) => {
                 "are the proof and the public inputs swapped?".to_owned()
@@ -193,10 +193,11 @@ impl Target {
         }
 
         let old = paths::map(path)?;
-        let is_reproducible = old.is_empty()
-            || Ptau::parse(&old).is_ok_and(|powers| powers.contributions().is_empty())
-            || KeyFile::parse(&old).is_ok_and(|key| key.contributions() == 0);
-        if is_reproducible {
+        let is_reproducible = with_curve!(curve_in(&old), E => {
+            Ptau::<E>::parse(&old).is_ok_and(|powers| powers.contributions().is_empty())
+                || KeyFile::<E>::parse_for(&old).is_ok_and(|key| key.contributions() == 0)
+        });
+        if is_reproducible || old.is_empty() {
             return Ok(());
         }
 
@@ -209,6 +210,20 @@ impl Target {
         ));
         Ok(())
     }
+}
+
+/// Returns the curve of a file's content. If it names none, any reader says what is wrong.
+pub(crate) fn curve_in(bytes: &[u8]) -> CurveName {
+    proof::files::curve_of(bytes).unwrap_or(CurveName::Bn254)
+}
+
+/// Like [`curve_in`], for the first of these binary files and key directories that names a curve.
+pub(crate) fn curve_of(files: &[&Path]) -> CurveName {
+    let curve = |path: &&Path| match path.is_file() {
+        true => proof::files::curve_of(&paths::map(path).ok()?),
+        false => KeyDirectory::new(path).curve(),
+    };
+    files.iter().find_map(curve).unwrap_or(CurveName::Bn254)
 }
 
 /// Parses the content of a file that should be of the kind `expected`.
@@ -245,14 +260,16 @@ fn parse_json<T>(
     parse(path, &text, expected, read)
 }
 
-pub(crate) fn read_r1cs(path: &Path) -> Result<R1cs, CliError> {
+pub(crate) fn read_r1cs<E: Curve>(path: &Path) -> Result<R1cs<E>, CliError> {
     let (r1cs, _) = read_labelled_r1cs(path)?;
     Ok(r1cs)
 }
 
 /// Reads constraints, and the number of the signal behind each wire.
-pub(crate) fn read_labelled_r1cs(path: &Path) -> Result<(R1cs, r1cs::Labels), CliError> {
-    parse(path, &paths::map(path)?, Kind::Constraints, r1cs::read)
+pub(crate) fn read_labelled_r1cs<E: Curve>(
+    path: &Path,
+) -> Result<(R1cs<E>, r1cs::Labels), CliError> {
+    parse(path, &paths::map(path)?, Kind::Constraints, r1cs::read_for)
 }
 
 /// Reads the witness generator `NAME_js/NAME.wasm`, and the names of its inputs from `NAME.sym` if
@@ -274,8 +291,8 @@ pub(crate) fn read_calculator(path: &Path, limits: Limits) -> Result<Calculator,
 }
 
 /// Reads the JSON file with the inputs of a witness generator.
-pub(crate) fn read_input_signals(path: &Path) -> Result<Inputs, CliError> {
-    read_inputs(&paths::read_text(path)?).map_err(CliError::file(path))
+pub(crate) fn read_input_signals<F: ScalarField>(path: &Path) -> Result<Inputs<F>, CliError> {
+    read_inputs_for(&paths::read_text(path)?).map_err(CliError::file(path))
 }
 
 /// Reads the name of each wire from a `.sym` file.
@@ -287,69 +304,110 @@ pub(crate) fn read_names(
         .map_err(CliError::file(sym))
 }
 
-pub(crate) fn read_witness(path: &Path) -> Result<Zeroizing<Vec<Fr>>, CliError> {
+pub(crate) fn read_witness<F: ScalarField>(path: &Path) -> Result<Zeroizing<Vec<F>>, CliError> {
     let bytes = Zeroizing::new(paths::read(path)?);
-    parse(path, &bytes, Kind::Witness, wtns::read).map(Zeroizing::new)
+    parse(path, &bytes, Kind::Witness, wtns::read_for).map(Zeroizing::new)
 }
 
 /// Parses the content of the `.ptau` file at `path`.
-pub(crate) fn parse_powers<'a>(path: &Path, bytes: &'a [u8]) -> Result<Ptau<'a>, CliError> {
+pub(crate) fn parse_powers<'a, E: Curve>(
+    path: &Path,
+    bytes: &'a [u8],
+) -> Result<Ptau<'a, E>, CliError> {
     parse(path, bytes, Kind::Powers, Ptau::parse)
 }
 
 /// Parses the content of the `.zkey` file at `path`.
-pub(crate) fn parse_key(path: &Path, bytes: &[u8]) -> Result<ProvingKey, CliError> {
-    parse(path, bytes, Kind::ProvingKey, zkey::read)
+pub(crate) fn parse_key<E: Curve>(path: &Path, bytes: &[u8]) -> Result<ProvingKey<E>, CliError> {
+    parse(path, bytes, Kind::ProvingKey, zkey::read_for)
 }
 
 /// Like [`parse_key`], but leaves the long lists in the file.
-pub(crate) fn parse_key_file<'a>(path: &Path, bytes: &'a [u8]) -> Result<KeyFile<'a>, CliError> {
-    parse(path, bytes, Kind::ProvingKey, KeyFile::parse)
+pub(crate) fn parse_key_file<'a, E: Curve>(
+    path: &Path,
+    bytes: &'a [u8],
+) -> Result<KeyFile<'a, E>, CliError> {
+    parse(path, bytes, Kind::ProvingKey, KeyFile::parse_for)
 }
 
-pub(crate) fn read_key(path: &Path) -> Result<ProvingKey, CliError> {
+pub(crate) fn read_key<E: Curve>(path: &Path) -> Result<ProvingKey<E>, CliError> {
     parse_key(path, &paths::map(path)?)
 }
 
-/// Returns the file with the verification key if `path` is a key directory, and otherwise `path`.
-/// Refuses a directory whose key differs from its manifest.
-pub(crate) fn key_file(path: &Path) -> Result<PathBuf, CliError> {
-    if !path.is_dir() {
-        return Ok(path.to_owned());
-    }
-
-    let keys = KeyDirectory::new(path);
-    keys.load_verifier(None)?;
-    Ok(keys.verification_key_path())
+pub(crate) fn read_public<F: ScalarField>(path: &Path) -> Result<Vec<F>, CliError> {
+    parse_json(
+        path,
+        &paths::read(path)?,
+        Kind::Public,
+        json::read_public_for,
+    )
 }
 
-/// Reads a verification key from a JSON file, a `.zkey` file or a key directory. Also returns the
-/// proving key if the file contains it.
-pub(crate) fn read_verifying_key(
-    path: &Path,
-) -> Result<(VerifyingKey, Option<ProvingKey>), CliError> {
-    let path = &key_file(path)?;
-    let bytes = paths::read(path)?;
-    if Kind::detect(&bytes) != Some(Kind::ProvingKey) {
-        let key = parse_json(path, &bytes, Kind::VerifyingKey, json::read_verifying_key)?;
-        return Ok((key, None));
-    }
-
-    let key = parse_key(path, &bytes)?;
-    key.check()?;
-
-    // Such a key may still prove, because a proof puts nothing at risk.
-    let mut contributions = key.ceremony.contributions.iter();
-    if contributions.all(|record| record.source.is_beacon()) {
-        return Err(CliError::file(path)(InvalidKey::OnlyBeacons));
-    }
-    Ok((key.verifying.clone(), Some(key)))
+/// A proof or a verification key whose curve is not known yet. It may come from a pipe, which can
+/// be read only once.
+pub(crate) struct Document {
+    pub(crate) path: PathBuf,
+    bytes: Vec<u8>,
 }
 
-pub(crate) fn read_proof(path: &Path) -> Result<Proof, CliError> {
-    parse_json(path, &paths::read(path)?, Kind::Proof, json::read_proof)
-}
+impl Document {
+    pub(crate) fn read(path: &Path) -> Result<Self, CliError> {
+        Ok(Self {
+            path: path.to_owned(),
+            bytes: paths::read(path)?,
+        })
+    }
 
-pub(crate) fn read_public(path: &Path) -> Result<Vec<Fr>, CliError> {
-    parse_json(path, &paths::read(path)?, Kind::Public, json::read_public)
+    /// Reads a JSON file, a `.zkey` file, or the verification key in a key directory. Refuses a
+    /// directory whose key differs from its manifest.
+    pub(crate) fn read_key(path: &Path) -> Result<Self, CliError> {
+        if !path.is_dir() {
+            return Self::read(path);
+        }
+
+        let keys = KeyDirectory::new(path);
+        with_curve!(curve_of(&[path]), E => drop(keys.load_verifier_for::<E>(None)?));
+        Self::read(&keys.verification_key_path())
+    }
+
+    fn is_proving_key(&self) -> bool {
+        Kind::detect(&self.bytes) == Some(Kind::ProvingKey)
+    }
+
+    pub(crate) fn curve(&self) -> CurveName {
+        match self.is_proving_key() {
+            true => curve_in(&self.bytes),
+            false => curve_in(&text::decode(&self.bytes).unwrap_or_default()),
+        }
+    }
+
+    pub(crate) fn proof<E: Curve>(&self) -> Result<Proof<E>, CliError> {
+        parse_json(&self.path, &self.bytes, Kind::Proof, json::read_proof_for)
+    }
+
+    /// Also returns the proving key if the file contains it.
+    pub(crate) fn verifying_key<E: Curve>(
+        &self,
+    ) -> Result<(VerifyingKey<E>, Option<ProvingKey<E>>), CliError> {
+        let Self { path, bytes } = self;
+        if !self.is_proving_key() {
+            let key = parse_json(
+                path,
+                bytes,
+                Kind::VerifyingKey,
+                json::read_verifying_key_for,
+            )?;
+            return Ok((key, None));
+        }
+
+        let key = parse_key(path, bytes)?;
+        key.check()?;
+
+        // Such a key may still prove, because a proof puts nothing at risk.
+        let mut contributions = key.ceremony.contributions.iter();
+        if contributions.all(|record| record.source.is_beacon()) {
+            return Err(CliError::file(path)(InvalidKey::OnlyBeacons));
+        }
+        Ok((key.verifying.clone(), Some(key)))
+    }
 }

@@ -67,7 +67,7 @@ fn main() -> ExitCode {
         return ExitCode::from(MISUSE);
     }
 
-    if let Err(error) = bn254::backend::Backend::requested() {
+    if let Err(error) = curves::backend::Backend::requested() {
         command_line::print_to_stderr(format_args!("zk-prove: {error}"));
         return ExitCode::from(MISUSE);
     }

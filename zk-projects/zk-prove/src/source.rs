@@ -1,15 +1,16 @@
 //! The argument CIRCUIT: a built-in statement, a `.r1cs` file or a Noir program.
 
+use std::any::Any;
 use std::path::{Path, PathBuf};
 
-use ark_bn254::Fr;
 use circom::{Calculator, Limits};
+use curves::{Curve, CurveName, Fr};
 use proof::files::wtns;
 use zeroize::Zeroizing;
 use zk_program::{Circuit, Program, WitnessError};
 
 use crate::error::CliError;
-use crate::formats::{Kind, read_calculator, read_labelled_r1cs, read_names};
+use crate::formats::{Kind, curve_of, read_calculator, read_labelled_r1cs, read_names};
 use crate::paths;
 use crate::statements::{self, BuiltIn};
 
@@ -53,60 +54,79 @@ impl Source {
         Ok(Self::detect(argument)?.unwrap_or_else(|| Self::R1cs(argument.to_owned())))
     }
 
-    /// Returns the constraints, with the names of the public inputs.
-    pub(crate) fn circuit(self) -> Result<Circuit, CliError> {
+    /// Returns the circuit's curve.
+    pub(crate) fn curve(&self) -> CurveName {
         match self {
-            Self::BuiltIn(statement) => Ok(statement.circuit()?),
+            Self::R1cs(path) => curve_of(&[path]),
+            _ => CurveName::Bn254,
+        }
+    }
+
+    /// Returns the constraints, with the names of the public inputs.
+    pub(crate) fn circuit<E: Curve>(self) -> Result<Circuit<E>, CliError> {
+        match self {
+            Self::BuiltIn(statement) => from_bn254(statement.circuit()?),
             Self::R1cs(path) => read_circuit(&path),
             #[cfg(feature = "noir")]
-            Self::Noir(program) => Ok(noir::NoirProgram::circuit(&program).clone()),
+            Self::Noir(program) => from_bn254(noir::NoirProgram::circuit(&program).clone()),
         }
     }
 
     /// Returns the program that computes witnesses. It always contains its circuit.
-    pub(crate) fn program(self) -> Result<Box<dyn Program>, CliError> {
+    pub(crate) fn program<E: Curve>(self) -> Result<Box<dyn Program<E>>, CliError> {
         match self {
-            Self::BuiltIn(statement) => Ok(statement.program()?),
+            Self::BuiltIn(statement) => from_bn254(statement.program()?),
             Self::R1cs(path) => Ok(Box::new(Circom {
                 circuit: read_circuit(&path)?,
                 calculator: read_calculator(&require_wasm(&path)?, Limits::default())?,
             })),
             #[cfg(feature = "noir")]
-            Self::Noir(program) => Ok(program),
+            Self::Noir(program) => from_bn254::<Box<dyn Program>, _>(program),
         }
     }
 
     /// Returns a program whose input is the finished witness, in the format `.wtns`.
-    pub(crate) fn witness_reader(self) -> Result<Box<dyn Program>, CliError> {
+    pub(crate) fn witness_reader<E: Curve>(self) -> Result<Box<dyn Program<E>>, CliError> {
         Ok(Box::new(WitnessReader(self.circuit()?)))
     }
 }
 
-struct WitnessReader(Circuit);
+/// Returns a circuit or a program over BN254 as `U`, if that is its type.
+fn from_bn254<T: Any, U: Any>(value: T) -> Result<U, CliError> {
+    let value: Box<dyn Any> = Box::new(value);
+    value
+        .downcast()
+        .map(|value| *value)
+        .or(Err(CliError::Misuse(
+            "the key is for BLS12-381, but built-in statements and Noir programs are for BN254",
+        )))
+}
 
-impl Program for WitnessReader {
-    fn circuit(&self) -> Option<&Circuit> {
+struct WitnessReader<E: Curve>(Circuit<E>);
+
+impl<E: Curve> Program<E> for WitnessReader<E> {
+    fn circuit(&self) -> Option<&Circuit<E>> {
         Some(&self.0)
     }
 
-    fn witness(&self, input: &[u8]) -> Result<Zeroizing<Vec<Fr>>, WitnessError> {
-        let wires = wtns::read(input).map_err(|error| format!("--wtns: {error}"))?;
+    fn witness(&self, input: &[u8]) -> Result<Zeroizing<Vec<Fr<E>>>, WitnessError> {
+        let wires = wtns::read_for(input).map_err(|error| format!("--wtns: {error}"))?;
         Ok(Zeroizing::new(wires))
     }
 }
 
-struct Circom {
-    circuit: Circuit,
+struct Circom<E: Curve> {
+    circuit: Circuit<E>,
     calculator: Calculator,
 }
 
-impl Program for Circom {
-    fn circuit(&self) -> Option<&Circuit> {
+impl<E: Curve> Program<E> for Circom<E> {
+    fn circuit(&self) -> Option<&Circuit<E>> {
         Some(&self.circuit)
     }
 
-    fn witness(&self, input: &[u8]) -> Result<Zeroizing<Vec<Fr>>, WitnessError> {
-        Program::witness(&self.calculator, input)
+    fn witness(&self, input: &[u8]) -> Result<Zeroizing<Vec<Fr<E>>>, WitnessError> {
+        Program::<E>::witness(&self.calculator, input)
     }
 }
 
@@ -136,7 +156,7 @@ pub(crate) fn require_wasm(r1cs: &Path) -> Result<PathBuf, application::Error> {
 
 /// Reads a `.r1cs` file. Takes the names of the public inputs from the `.sym` file beside it, if
 /// that belongs to the circuit.
-fn read_circuit(path: &Path) -> Result<Circuit, CliError> {
+fn read_circuit<E: Curve>(path: &Path) -> Result<Circuit<E>, CliError> {
     let (r1cs, labels) = read_labelled_r1cs(path)?;
     let names = read_names(&path.with_extension("sym"), &labels).unwrap_or_default();
 

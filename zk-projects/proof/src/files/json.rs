@@ -2,18 +2,20 @@
 //!
 //! They are written byte for byte as snarkjs writes them, and read strictly: numbers are decimal
 //! strings below their modulus, points are on their curve and in the subgroup, no field is unknown
-//! or repeated, and protocol and curve are `groth16` and `bn128`. The fields that the verifier does
+//! or repeated, and protocol and curve are `groth16`, and `bn128` or `bls12381`. The fields that the verifier does
 //! not need may be missing, as in the files of rapidsnark: `protocol`, `curve`, `nPublic` and
 //! `vk_alphabeta_12`. Errors name the kind of the file and the field, and never contain a value.
 //!
 //! A point is `[x, y, "1"]`, or `["0", "1", "0"]` for the identity; in G2 each of the three is a
 //! pair.
 
-use ark_bn254::{Bn254, Fq, Fq2, Fq6, Fq12, Fr, G1Affine, G2Affine};
+use std::array::from_fn;
+use std::marker::PhantomData;
+
 use ark_ec::AffineRepr;
-use ark_ec::pairing::Pairing;
-use ark_ec::short_weierstrass::{Affine, SWCurveConfig};
+use ark_ec::short_weierstrass::Affine;
 use ark_ff::{Field, One, Zero};
+use curves::{Curve, CurveName, Fq, G1Affine, G2Affine, Group, ScalarField};
 use serde::de::{DeserializeOwned, Error};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::ser::PrettyFormatter;
@@ -21,7 +23,7 @@ use serde_json::ser::PrettyFormatter;
 use crate::field_text::Strict;
 use crate::key::{KeyError, VerifyingKey};
 use crate::verify::Proof;
-use bn254::curve::{EncodingError, Point};
+use curves::encoding::{EncodingError, Point};
 
 /// The error for an invalid JSON document.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -112,65 +114,107 @@ enum Protocol {
     Groth16,
 }
 
-#[derive(Serialize, Deserialize)]
-enum Curve {
-    #[serde(rename = "bn128")]
-    Bn254,
+/// The name of the curve `E`.
+struct Named<E>(PhantomData<E>);
+
+impl<E: Curve> Serialize for Named<E> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(E::NAME.in_snarkjs())
+    }
+}
+
+impl<'de, E: Curve> Deserialize<'de> for Named<E> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let name = E::NAME.in_snarkjs();
+        match String::deserialize(deserializer)? == name {
+            true => Ok(Self(PhantomData)),
+            false => Err(D::Error::custom(format!("expected `{name}`"))),
+        }
+    }
+}
+
+/// Returns the curve of a proof or a verification key, or `None` for other documents.
+pub(super) fn curve_of(bytes: &[u8]) -> Option<CurveName> {
+    #[derive(Deserialize)]
+    struct Hints {
+        curve: Option<String>,
+        #[serde(alias = "vk_alpha_1")]
+        pi_a: Vec<String>,
+    }
+
+    let Hints { curve, pi_a } = serde_json::from_slice(bytes).ok()?;
+    let Some(name) = curve else {
+        // rapidsnark names no curve. A point of BLS12-381 has two coordinates of fewer than 100
+        // digits with a probability of 2^-100.
+        let is_long = pi_a.iter().any(|number| number.len() >= 100);
+        return Some(if is_long {
+            CurveName::Bls12_381
+        } else {
+            CurveName::Bn254
+        });
+    };
+    CurveName::ALL
+        .into_iter()
+        .find(|curve| curve.in_snarkjs() == name)
+}
+
+/// Like [`read_document`], for one with points of the curve `E`.
+fn read_points<E: Curve, T: DeserializeOwned>(
+    file: &'static str,
+    bytes: &[u8],
+) -> Result<T, JsonError> {
+    read_document(file, bytes).map_err(|error| match curve_of(bytes) {
+        Some(found) if found != E::NAME => JsonError {
+            file,
+            field: "curve".to_owned(),
+            problem: format!("the file is for {found}, but must be for {}", E::NAME),
+        },
+        _ => error,
+    })
 }
 
 /// A coordinate of a point in snarkjs' JSON: one number in G1, a pair of numbers in G2.
-trait Coordinate: Field {
-    type Json: Serialize + DeserializeOwned;
+struct Coordinate<F>(F);
 
-    fn to_json(self) -> Self::Json;
-
-    fn from_json(json: Self::Json) -> Self;
-}
-
-impl Coordinate for Fq {
-    type Json = Strict<Fq>;
-
-    fn to_json(self) -> Self::Json {
-        Strict(self)
-    }
-
-    fn from_json(Strict(number): Self::Json) -> Self {
-        number
+impl<F: Field> Serialize for Coordinate<F> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match &Vec::from_iter(self.0.to_base_prime_field_elements().map(Strict))[..] {
+            [number] => number.serialize(serializer),
+            pair => pair.serialize(serializer),
+        }
     }
 }
 
-impl Coordinate for Fq2 {
-    type Json = [Strict<Fq>; 2];
-
-    fn to_json(self) -> Self::Json {
-        [Strict(self.c0), Strict(self.c1)]
-    }
-
-    fn from_json([Strict(c0), Strict(c1)]: Self::Json) -> Self {
-        Self::new(c0, c1)
+impl<'de, F: Field> Deserialize<'de> for Coordinate<F> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let numbers = match F::extension_degree() {
+            1 => vec![Strict::deserialize(deserializer)?],
+            _ => <[_; 2]>::deserialize(deserializer)?.into(),
+        };
+        let numbers = numbers.into_iter().map(|Strict(number)| number);
+        Ok(Self(
+            F::from_base_prime_field_elems(numbers).expect("one for each degree"),
+        ))
     }
 }
 
 /// A point that serde writes and reads in snarkjs' JSON form.
 struct Json<P>(P);
 
-impl<C: SWCurveConfig<BaseField: Coordinate>> Serialize for Json<Affine<C>> {
+impl<C: Group> Serialize for Json<Affine<C>> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let coordinates = match self.0.xy() {
             Some((x, y)) => [x, y, One::one()],
             None => [Zero::zero(), One::one(), Zero::zero()],
         };
-        coordinates.map(Coordinate::to_json).serialize(serializer)
+        coordinates.map(Coordinate).serialize(serializer)
     }
 }
 
-impl<'de, C: SWCurveConfig<BaseField: Coordinate>> Deserialize<'de> for Json<Affine<C>>
-where
-    Affine<C>: Point,
-{
+impl<'de, C: Group> Deserialize<'de> for Json<Affine<C>> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let coordinates = <[<C::BaseField as Coordinate>::Json; 3]>::deserialize(deserializer)?;
-        let [x, y, z] = coordinates.map(<C::BaseField as Coordinate>::from_json);
+        let coordinates = <[Coordinate<C::BaseField>; 3]>::deserialize(deserializer)?;
+        let [x, y, z] = coordinates.map(|Coordinate(number)| number);
 
         if z.is_zero() && x.is_zero() && y.is_one() {
             return Ok(Self(Affine::identity()));
@@ -191,13 +235,13 @@ where
 }
 
 #[derive(Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct ProofDocument {
-    pi_a: Json<G1Affine>,
-    pi_b: Json<G2Affine>,
-    pi_c: Json<G1Affine>,
+#[serde(deny_unknown_fields, bound = "")]
+struct ProofDocument<E: Curve> {
+    pi_a: Json<G1Affine<E>>,
+    pi_b: Json<G2Affine<E>>,
+    pi_c: Json<G1Affine<E>>,
     protocol: Option<Protocol>,
-    curve: Option<Curve>,
+    curve: Option<Named<E>>,
 }
 
 /// Reads the content of `proof.json`.
@@ -205,8 +249,9 @@ struct ProofDocument {
 /// # Errors
 ///
 /// [`JsonError`].
-pub fn read_proof(bytes: &[u8]) -> Result<Proof, JsonError> {
-    let document: ProofDocument = read_document("proof", bytes)?;
+#[inline(never)]
+pub fn read_proof_for<E: Curve>(bytes: &[u8]) -> Result<Proof<E>, JsonError> {
+    let document: ProofDocument<E> = read_points::<E, _>("proof", bytes)?;
     Ok(Proof {
         a: document.pi_a.0,
         b: document.pi_b.0,
@@ -214,15 +259,25 @@ pub fn read_proof(bytes: &[u8]) -> Result<Proof, JsonError> {
     })
 }
 
+/// Like [`read_proof_for`], for BN254.
+///
+/// # Errors
+///
+/// [`JsonError`].
+pub fn read_proof(bytes: &[u8]) -> Result<Proof, JsonError> {
+    read_proof_for(bytes)
+}
+
 /// Returns the content of `proof.json`.
 #[must_use]
-pub fn write_proof(proof: &Proof) -> String {
-    write_document(&ProofDocument {
+#[inline(never)]
+pub fn write_proof<E: Curve>(proof: &Proof<E>) -> String {
+    write_document(&ProofDocument::<E> {
         pi_a: Json(proof.a),
         pi_b: Json(proof.b),
         pi_c: Json(proof.c),
         protocol: Some(Protocol::Groth16),
-        curve: Some(Curve::Bn254),
+        curve: Some(Named(PhantomData)),
     })
 }
 
@@ -231,35 +286,44 @@ pub fn write_proof(proof: &Proof) -> String {
 /// # Errors
 ///
 /// [`JsonError`].
-pub fn read_public(bytes: &[u8]) -> Result<Vec<Fr>, JsonError> {
-    let numbers: Vec<Strict<Fr>> = read_document("public", bytes)?;
+pub fn read_public_for<F: ScalarField>(bytes: &[u8]) -> Result<Vec<F>, JsonError> {
+    let numbers: Vec<Strict<F>> = read_document("public", bytes)?;
     Ok(numbers.into_iter().map(|Strict(number)| number).collect())
+}
+
+/// Like [`read_public_for`], for BN254.
+///
+/// # Errors
+///
+/// [`JsonError`].
+pub fn read_public(bytes: &[u8]) -> Result<Vec<ark_bn254::Fr>, JsonError> {
+    read_public_for(bytes)
 }
 
 /// Returns the content of `public.json`.
 #[must_use]
-pub fn write_public(inputs: &[Fr]) -> String {
+pub fn write_public<F: ScalarField>(inputs: &[F]) -> String {
     let numbers: Vec<_> = inputs.iter().copied().map(Strict).collect();
     write_document(&numbers)
 }
 
 /// An element of the target group as twelve numbers, nested like its field: Fq12 over Fq6 over Fq2.
-type Target = [[[Strict<Fq>; 2]; 3]; 2];
+type Target<E> = [[[Strict<Fq<E>>; 2]; 3]; 2];
 
 #[derive(Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct KeyDocument {
+#[serde(deny_unknown_fields, bound = "")]
+struct KeyDocument<E: Curve> {
     protocol: Option<Protocol>,
-    curve: Option<Curve>,
+    curve: Option<Named<E>>,
     #[serde(rename = "nPublic")]
     public: Option<usize>,
-    vk_alpha_1: Json<G1Affine>,
-    vk_beta_2: Json<G2Affine>,
-    vk_gamma_2: Json<G2Affine>,
-    vk_delta_2: Json<G2Affine>,
-    vk_alphabeta_12: Option<Target>,
+    vk_alpha_1: Json<G1Affine<E>>,
+    vk_beta_2: Json<G2Affine<E>>,
+    vk_gamma_2: Json<G2Affine<E>>,
+    vk_delta_2: Json<G2Affine<E>>,
+    vk_alphabeta_12: Option<Target<E>>,
     #[serde(rename = "IC")]
-    ic: Vec<Json<G1Affine>>,
+    ic: Vec<Json<G1Affine<E>>>,
 }
 
 /// Reads the content of `verification_key.json`.
@@ -268,9 +332,10 @@ struct KeyDocument {
 ///
 /// [`JsonError`], also if the redundant parts (the number of public inputs, the pairing of alpha
 /// and beta) contradict the rest.
-pub fn read_verifying_key(bytes: &[u8]) -> Result<VerifyingKey, JsonError> {
+#[inline(never)]
+pub fn read_verifying_key_for<E: Curve>(bytes: &[u8]) -> Result<VerifyingKey<E>, JsonError> {
     const FILE: &str = "verification_key";
-    let document: KeyDocument = read_document(FILE, bytes)?;
+    let document: KeyDocument<E> = read_points::<E, _>(FILE, bytes)?;
     let error = |field: &str, problem: String| JsonError {
         file: FILE,
         field: field.to_owned(),
@@ -292,7 +357,7 @@ pub fn read_verifying_key(bytes: &[u8]) -> Result<VerifyingKey, JsonError> {
     let Json(alpha_g1) = document.vk_alpha_1;
     let Json(beta_g2) = document.vk_beta_2;
     if let Some(pairing) = document.vk_alphabeta_12
-        && pairing != alpha_beta(alpha_g1, beta_g2)
+        && pairing != alpha_beta::<E>(alpha_g1, beta_g2)
     {
         return Err(error(
             "vk_alphabeta_12",
@@ -309,27 +374,39 @@ pub fn read_verifying_key(bytes: &[u8]) -> Result<VerifyingKey, JsonError> {
     })
 }
 
+/// Like [`read_verifying_key_for`], for BN254.
+///
+/// # Errors
+///
+/// [`JsonError`].
+pub fn read_verifying_key(bytes: &[u8]) -> Result<VerifyingKey, JsonError> {
+    read_verifying_key_for(bytes)
+}
+
 /// Returns the content of `verification_key.json`.
 ///
 /// # Errors
 ///
 /// [`KeyError`] if the key must not be used.
-pub fn write_verifying_key(key: &VerifyingKey) -> Result<String, KeyError> {
+#[inline(never)]
+pub fn write_verifying_key<E: Curve>(key: &VerifyingKey<E>) -> Result<String, KeyError> {
     key.check()?;
-    Ok(write_document(&KeyDocument {
+    Ok(write_document(&KeyDocument::<E> {
         protocol: Some(Protocol::Groth16),
-        curve: Some(Curve::Bn254),
+        curve: Some(Named(PhantomData)),
         public: Some(key.num_public()),
         vk_alpha_1: Json(key.alpha_g1),
         vk_beta_2: Json(key.beta_g2),
         vk_gamma_2: Json(key.gamma_g2),
         vk_delta_2: Json(key.delta_g2),
-        vk_alphabeta_12: Some(alpha_beta(key.alpha_g1, key.beta_g2)),
+        vk_alphabeta_12: Some(alpha_beta::<E>(key.alpha_g1, key.beta_g2)),
         ic: key.ic.iter().copied().map(Json).collect(),
     }))
 }
 
-fn alpha_beta(alpha: G1Affine, beta: G2Affine) -> Target {
-    let Fq12 { c0, c1, .. } = Bn254::pairing(alpha, beta).0;
-    [c0, c1].map(|Fq6 { c0, c1, c2, .. }| [c0, c1, c2].map(Coordinate::to_json))
+fn alpha_beta<E: Curve>(alpha: G1Affine<E>, beta: G2Affine<E>) -> Target<E> {
+    let pairing = E::pairing(alpha, beta).0;
+    let mut numbers = pairing.to_base_prime_field_elements();
+    let mut next = || Strict(numbers.next().expect("twelve numbers"));
+    from_fn(|_| from_fn(|_| from_fn(|_| next())))
 }

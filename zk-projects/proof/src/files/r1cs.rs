@@ -7,10 +7,10 @@
 use std::collections::BTreeSet;
 use std::io::{self, Write};
 
-use ark_bn254::Fr;
+use curves::{Curve, Fr, ScalarField};
 
 use crate::r1cs::{Matrix, R1cs, Term};
-use bn254::curve::{NUMBER_BYTES, read_plain, write_plain};
+use curves::encoding::{SCALAR_BYTES, read_plain, write_plain};
 use ptau::binary::{Cursor, FormatError, Sections, Writer};
 use ptau::elements::{read_modulus, write_modulus};
 
@@ -24,7 +24,7 @@ const CUSTOM_GATES: [u32; 2] = [4, 5];
 const SECTION_COUNT: usize = 3;
 const LABEL_BYTES: usize = 8;
 /// Size of a term in bytes: the wire's number and the coefficient.
-const TERM_BYTES: usize = 4 + NUMBER_BYTES;
+const TERM_BYTES: usize = 4 + SCALAR_BYTES;
 /// Size in bytes of a constraint without terms: three counts of terms, one for each matrix.
 const EMPTY_CONSTRAINT_BYTES: usize = 3 * 4;
 
@@ -44,7 +44,7 @@ pub struct Labels {
 impl Labels {
     /// Returns labels for a system without a circom source: each wire is its own label.
     #[must_use]
-    pub fn identity(r1cs: &R1cs) -> Self {
+    pub fn identity<E: Curve>(r1cs: &R1cs<E>) -> Self {
         Self {
             total: r1cs.wires.into(),
             of_wire: (0..r1cs.wires.into()).collect(),
@@ -63,12 +63,22 @@ impl Labels {
     }
 }
 
-/// Reads a constraint system and its labels.
+/// Like [`read_for`], for BN254.
 ///
 /// # Errors
 ///
 /// [`FormatError`] with the offset of the error.
 pub fn read(bytes: &[u8]) -> Result<(R1cs, Labels), FormatError> {
+    read_for(bytes)
+}
+
+/// Reads a constraint system and its labels.
+///
+/// # Errors
+///
+/// [`FormatError`] with the offset of the error.
+#[inline(never)]
+pub fn read_for<E: Curve>(bytes: &[u8]) -> Result<(R1cs<E>, Labels), FormatError> {
     let sections = parse_sections(bytes)?;
     for number in CUSTOM_GATES {
         // circom 2.0.6 writes these sections for every circuit. They begin with a count.
@@ -82,7 +92,7 @@ pub fn read(bytes: &[u8]) -> Result<(R1cs, Labels), FormatError> {
     }
 
     sections.expect_only(&[&[HEADER, CONSTRAINTS, LABELS][..], &CUSTOM_GATES].concat())?;
-    let header = read_header(sections.section(HEADER)?)?;
+    let header = read_header::<E>(sections.section(HEADER)?)?;
     let mut r1cs = header.r1cs;
     let labels = read_labels(sections.section(LABELS)?, &r1cs, header.labels)?;
     r1cs.private_inputs = labels.private_wires(r1cs.num_public());
@@ -102,7 +112,7 @@ pub fn read(bytes: &[u8]) -> Result<(R1cs, Labels), FormatError> {
 
 /// Also accepts the files of circom 2.0.8. It counts the two sections of custom gates even if it
 /// does not write them.
-fn parse_sections(bytes: &[u8]) -> Result<Sections<'_>, FormatError> {
+pub(super) fn parse_sections(bytes: &[u8]) -> Result<Sections<'_>, FormatError> {
     Sections::parse(MAGIC, VERSION, bytes).or_else(|error| {
         match Sections::parse_fewer(MAGIC, VERSION, bytes, CUSTOM_GATES.len()) {
             Ok(sections) if sections.lengths().count() == SECTION_COUNT => Ok(sections),
@@ -111,17 +121,17 @@ fn parse_sections(bytes: &[u8]) -> Result<Sections<'_>, FormatError> {
     })
 }
 
-struct Header {
+struct Header<E: Curve> {
     /// The constraint system, with empty matrices.
-    r1cs: R1cs,
+    r1cs: R1cs<E>,
     labels: u64,
     constraints: usize,
 }
 
-fn read_header(mut header: Cursor<'_>) -> Result<Header, FormatError> {
-    // Since version 2.3, circom's default is BLS12-381.
-    read_modulus::<Fr>(&mut header).map_err(|error| FormatError {
-        problem: format!("{}. Pass `--prime bn128` to circom", error.problem),
+fn read_header<E: Curve>(mut header: Cursor<'_>) -> Result<Header<E>, FormatError> {
+    let prime = E::NAME.in_snarkjs();
+    read_modulus::<Fr<E>>(&mut header, E::NAME).map_err(|error| FormatError {
+        problem: format!("{}. Pass `--prime {prime}` to circom", error.problem),
         ..error
     })?;
 
@@ -154,7 +164,11 @@ fn read_header(mut header: Cursor<'_>) -> Result<Header, FormatError> {
     })
 }
 
-fn read_labels(mut cursor: Cursor<'_>, r1cs: &R1cs, total: u64) -> Result<Labels, FormatError> {
+fn read_labels<E: Curve>(
+    mut cursor: Cursor<'_>,
+    r1cs: &R1cs<E>,
+    total: u64,
+) -> Result<Labels, FormatError> {
     cursor.expect_left(r1cs.wires as usize, LABEL_BYTES, "labels")?;
 
     let mut of_wire = Vec::with_capacity(r1cs.wires as usize);
@@ -177,7 +191,11 @@ fn read_labels(mut cursor: Cursor<'_>, r1cs: &R1cs, total: u64) -> Result<Labels
     })
 }
 
-fn read_row(cursor: &mut Cursor<'_>, wires: u32, matrix: &mut Matrix) -> Result<(), FormatError> {
+fn read_row<F: ScalarField>(
+    cursor: &mut Cursor<'_>,
+    wires: u32,
+    matrix: &mut Matrix<F>,
+) -> Result<(), FormatError> {
     let start = cursor.offset();
     let terms = cursor.u32()? as usize;
     cursor.expect_at_least(terms, TERM_BYTES, "terms")?;
@@ -194,7 +212,7 @@ fn read_row(cursor: &mut Cursor<'_>, wires: u32, matrix: &mut Matrix) -> Result<
         }
 
         let at = cursor.offset();
-        let coefficient = read_plain(cursor.take(NUMBER_BYTES)?)
+        let coefficient = read_plain(cursor.take(SCALAR_BYTES)?)
             .map_err(|error| cursor.error_at(at, error.to_string()))?;
         row.push(Term { wire, coefficient });
     }
@@ -212,7 +230,7 @@ fn read_row(cursor: &mut Cursor<'_>, wires: u32, matrix: &mut Matrix) -> Result<
     Ok(())
 }
 
-fn repeated_wire(row: &[Term]) -> Option<u32> {
+fn repeated_wire<F>(row: &[Term<F>]) -> Option<u32> {
     if row.is_sorted_by(|one, next| one.wire < next.wire) {
         return None;
     }
@@ -232,7 +250,7 @@ fn repeated_wire(row: &[Term]) -> Option<u32> {
 /// # Panics
 ///
 /// If `labels` does not have one label for each wire, or if there are 2^32 constraints.
-pub fn write(r1cs: &R1cs, labels: &Labels, out: impl Write) -> io::Result<()> {
+pub fn write<E: Curve>(r1cs: &R1cs<E>, labels: &Labels, out: impl Write) -> io::Result<()> {
     assert_eq!(
         labels.of_wire.len(),
         r1cs.wires as usize,
@@ -262,7 +280,7 @@ pub fn write(r1cs: &R1cs, labels: &Labels, out: impl Write) -> io::Result<()> {
     writer.section(LABELS, &labels)
 }
 
-fn write_row(row: &[Term], out: &mut Vec<u8>) {
+fn write_row<F: ScalarField>(row: &[Term<F>], out: &mut Vec<u8>) {
     let count = u32::try_from(row.len()).expect("fewer than 2^32 terms");
     out.extend(count.to_le_bytes());
     for term in row {
@@ -271,9 +289,9 @@ fn write_row(row: &[Term], out: &mut Vec<u8>) {
     }
 }
 
-fn header(r1cs: &R1cs, labels: &Labels) -> Vec<u8> {
+fn header<E: Curve>(r1cs: &R1cs<E>, labels: &Labels) -> Vec<u8> {
     let mut header = Vec::new();
-    write_modulus::<Fr>(&mut header);
+    write_modulus::<Fr<E>>(&mut header);
     for number in [
         r1cs.wires,
         r1cs.public_outputs,

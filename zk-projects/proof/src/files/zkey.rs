@@ -4,33 +4,35 @@
 //! bytes. snarkjs uses one order of sections for keys without a contribution and another for all
 //! others. Lengths are checked against the header before any point is read, and every
 //! point is checked to be on its curve, on all cores. [`crate::key`] checks that the key is sound,
-//! and that its points of G2 are in the subgroup.
+//! and that its points are in the subgroup.
 
 mod coefficients;
+mod points;
 
 use std::io::{self, Write};
 use std::ops::Range;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use ark_bn254::{Fq, Fr, G1Affine, G2Affine};
 use ark_ff::One;
+use curves::{Bn254, Curve, Fq, Fr, G1Affine, G2Affine};
 use rand_chacha::rand_core::CryptoRngCore;
 use rayon::prelude::*;
 
 use crate::digest::Digest;
 use crate::key::check;
-use crate::key::stream::{KeyStream, Pieces};
+use crate::key::stream::KeyStream;
 use crate::key::{
     Ceremony, Contribution, KeyError, MAX_DOMAIN_LOG2, ProvingKey, ReadError, VerifyingKey,
 };
 use crate::r1cs::{Matrix, R1cs, evaluate};
 use crate::verify::Verifier;
-use bn254::curve::Point;
-use bn254::fft::Rows;
-use bn254::field::Arithmetic;
-use bn254::msm::PIECE;
 use coefficients::Matrices;
+use curves::encoding::Point;
+use curves::fft::Rows;
+use curves::field::Arithmetic;
+use curves::msm::PIECE;
+use points::PointList;
 use ptau::binary::{Cursor, FormatError, List, Sections, Writer};
 use ptau::ceremony::secret;
 use ptau::elements::{
@@ -42,7 +44,7 @@ const MAGIC: &str = "zkey";
 const VERSION: u32 = 1;
 
 const PROTOCOL: u32 = 1;
-const HEADER: u32 = 2;
+pub(super) const HEADER: u32 = 2;
 const IC: u32 = 3;
 const COEFFICIENTS: u32 = 4;
 const A: u32 = 5;
@@ -63,18 +65,30 @@ const FRESH_SECTIONS: [u32; 10] = [1, 2, 4, 3, 9, 8, 5, 6, 7, 10];
 const CONTRIBUTED_SECTIONS: [u32; 10] = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10];
 
 /// Size in bytes of a contribution without its optional parameters (a name, a beacon's value).
-const EMPTY_CONTRIBUTION_BYTES: usize = 3 * G1Affine::BYTES + G2Affine::BYTES + HASH_BYTES + 2 * 4;
+const fn empty_contribution_bytes<E: Curve>() -> usize {
+    3 * G1Affine::<E>::BYTES + G2Affine::<E>::BYTES + HASH_BYTES + 2 * 4
+}
 
 /// Reads a whole proving key. To create a single proof, [`KeyFile`] needs far less memory.
 ///
 /// # Errors
 ///
 /// [`FormatError`] with the offset of the error.
-pub fn read(bytes: &[u8]) -> Result<ProvingKey, FormatError> {
-    KeyFile::parse(bytes)?.load()
+pub fn read_for<E: Curve>(bytes: &[u8]) -> Result<ProvingKey<E>, FormatError> {
+    KeyFile::parse_for(bytes)?.load()
 }
 
-/// Reads the verification key in a proving key. Of the long lists, only the lengths are checked.
+/// Like [`read_for`], for BN254.
+///
+/// # Errors
+///
+/// [`FormatError`] with the offset of the error.
+pub fn read(bytes: &[u8]) -> Result<ProvingKey, FormatError> {
+    read_for(bytes)
+}
+
+/// Reads the verification key in a proving key for BN254. Of the long lists, only the lengths are
+/// checked.
 ///
 /// # Errors
 ///
@@ -85,17 +99,14 @@ pub fn read_verifying_key(bytes: &[u8]) -> Result<VerifyingKey, FormatError> {
 
 /// A proving key whose long lists stay in the file. [`crate::prove::prove_from_file`] reads, checks
 /// and uses them piece by piece.
-pub struct KeyFile<'a> {
-    header: Header,
-    ceremony: Ceremony,
-    lists: Lists<'a>,
+pub struct KeyFile<'a, E: Curve = Bn254> {
+    header: Header<E>,
+    ceremony: Ceremony<E>,
+    lists: Lists<'a, E>,
     release: &'a Release<'a>,
-    /// The digest of B in G2 at its first reading. A mapped file can change, so each later reading
-    /// is compared with it. Otherwise points could be used that the subgroup check has not seen.
-    b_g2_digest: OnceLock<Digest>,
     are_secrets_checked: AtomicBool,
     /// The result of [`Self::prepare`].
-    verifier: OnceLock<Verifier>,
+    verifier: OnceLock<Verifier<E>>,
 }
 
 /// A property in which a key differs from the circuit that the prover expects.
@@ -113,29 +124,40 @@ pub struct Difference {
 pub type Release<'a> = dyn Fn(Range<usize>) + Sync + 'a;
 
 impl<'a> KeyFile<'a> {
-    /// Reads the short sections of a proving key, and checks the lengths of the others.
+    /// Like [`Self::parse_for`], for BN254.
     ///
     /// # Errors
     ///
     /// [`FormatError`] with the offset of the error.
     pub fn parse(bytes: &'a [u8]) -> Result<Self, FormatError> {
+        Self::parse_for(bytes)
+    }
+}
+
+impl<'a, E: Curve> KeyFile<'a, E> {
+    /// Reads the short sections of a proving key, and checks the lengths of the others.
+    ///
+    /// # Errors
+    ///
+    /// [`FormatError`] with the offset of the error.
+    #[inline(never)]
+    pub fn parse_for(bytes: &'a [u8]) -> Result<Self, FormatError> {
         let sections = Sections::parse(MAGIC, VERSION, bytes)?;
         read_protocol(sections.section(PROTOCOL)?)?;
         sections.expect_only(&CONTRIBUTED_SECTIONS)?;
 
-        let mut header = read_header(sections.section(HEADER)?)?;
+        let mut header = read_header::<E>(sections.section(HEADER)?)?;
         let wires = header.wires as usize;
         let inputs = header.public as usize + 1;
 
-        let points =
-            |section, count, bytes| List::new(sections.section(section)?, count, bytes, "points");
-        let ic = points(IC, inputs, G1Affine::BYTES)?;
+        let section = |number| sections.section(number);
+        let ic = List::new(section(IC)?, inputs, G1Affine::<E>::BYTES, "points")?;
         let lists = Lists {
-            a_g1: points(A, wires, G1Affine::BYTES)?,
-            b_g1: points(B_G1, wires, G1Affine::BYTES)?,
-            b_g2: points(B_G2, wires, G2Affine::BYTES)?,
-            l_g1: points(L, wires - inputs, G1Affine::BYTES)?,
-            h_g1: points(H, header.domain_size as usize, G1Affine::BYTES)?,
+            a_g1: PointList::new("A", section(A)?, wires)?,
+            b_g1: PointList::new("B in G1", section(B_G1)?, wires)?,
+            b_g2: PointList::new("B in G2", section(B_G2)?, wires)?,
+            l_g1: PointList::new("L", section(L)?, wires - inputs)?,
+            h_g1: PointList::new("H", section(H)?, header.domain_size as usize)?,
             coefficients: coefficients::list(sections.section(COEFFICIENTS)?)?,
         };
 
@@ -147,7 +169,6 @@ impl<'a> KeyFile<'a> {
             ceremony,
             lists,
             release: &|_| {},
-            b_g2_digest: OnceLock::new(),
             are_secrets_checked: AtomicBool::new(false),
             verifier: OnceLock::new(),
         })
@@ -193,9 +214,10 @@ impl<'a> KeyFile<'a> {
     /// # Errors
     ///
     /// [`ReadError`] for the first invalid coefficient.
+    #[inline(never)]
     pub fn difference_from(
         &self,
-        r1cs: &R1cs,
+        r1cs: &R1cs<E>,
         random: &mut dyn CryptoRngCore,
     ) -> Result<Option<Difference>, ReadError> {
         let sizes = [
@@ -232,16 +254,17 @@ impl<'a> KeyFile<'a> {
     /// the same value with a probability below 2^-220.
     fn first_other_constraint(
         &self,
-        r1cs: &R1cs,
+        r1cs: &R1cs<E>,
         random: &mut dyn CryptoRngCore,
     ) -> Result<Option<usize>, ReadError> {
-        let x = secret(random);
-        let powers = std::iter::successors(Some(Fr::one()), |power| Some(power.times(&x)));
-        let powers: Vec<Fr> = powers.take(r1cs.wires as usize).collect();
+        let x = secret::<Fr<E>>(random);
+        let powers = std::iter::successors(Some(Fr::<E>::one()), |power| Some(power.times(&x)));
+        let powers: Vec<Fr<E>> = powers.take(r1cs.wires as usize).collect();
 
         let Rows { a, b, scale } = self.matrices()?.multiply(&powers, self.release)?;
         Ok((0..r1cs.constraints()).into_par_iter().find_first(|row| {
-            let value = |matrix: &Matrix| Some(evaluate(matrix.row(*row), &powers).times(&scale));
+            let value =
+                |matrix: &Matrix<_>| Some(evaluate(matrix.row(*row), &powers).times(&scale));
             value(&r1cs.a) != a.get(*row).copied() || value(&r1cs.b) != b.get(*row).copied()
         }))
     }
@@ -251,23 +274,17 @@ impl<'a> KeyFile<'a> {
     /// # Errors
     ///
     /// [`FormatError`] with the offset of the error.
-    pub fn load(self) -> Result<ProvingKey, FormatError> {
-        let b_g2 = read_point_list(&self.lists.b_g2)?;
-        if self.b_g2_digest.get().is_some() {
-            let mut hasher = b_g2_hasher();
-            hash_points(&mut hasher, &b_g2);
-            self.check_unchanged(&hasher)?;
-        }
-
+    #[inline(never)]
+    pub fn load(self) -> Result<ProvingKey<E>, FormatError> {
         let header = self.header;
         let lists = self.lists;
         Ok(ProvingKey {
             coefficients: coefficients::read(&lists.coefficients, &header)?,
-            a_g1: read_point_list(&lists.a_g1)?,
-            b_g1: read_point_list(&lists.b_g1)?,
-            b_g2,
-            l_g1: read_point_list(&lists.l_g1)?,
-            h_g1: read_point_list(&lists.h_g1)?,
+            a_g1: lists.a_g1.load()?,
+            b_g1: lists.b_g1.load()?,
+            b_g2: lists.b_g2.load()?,
+            l_g1: lists.l_g1.load()?,
+            h_g1: lists.h_g1.load()?,
             verifying: header.verifying,
             beta_g1: header.beta_g1,
             delta_g1: header.delta_g1,
@@ -280,20 +297,17 @@ impl<'a> KeyFile<'a> {
     /// Returns the BLAKE3 digest of all that [`Self::check_secrets`] and [`Self::check_subgroup`]
     /// read, for a cache of their result.
     #[must_use]
+    #[inline(never)]
     pub fn checks_digest(&self) -> Digest {
-        let b_g2 = self.b_g2_digest.get_or_init(|| {
-            let mut hasher = b_g2_hasher();
-            for piece in self.lists.b_g2.chunks(self.piece_len()) {
-                hasher.update(piece.bytes());
-                (self.release)(piece.range());
-            }
-            Digest(hasher.finalize().into())
-        });
+        let mut bytes = Vec::new();
+        for list in self.lists.in_g1() {
+            list.write_digest(self.release, &mut bytes);
+        }
+        self.lists.b_g2.write_digest(self.release, &mut bytes);
 
         let Header { verifying, .. } = &self.header;
         let last = self.ceremony.contributions.last();
-        let last_delta = last.map_or_else(G1Affine::default, |last| last.delta_after);
-        let mut bytes = b_g2.0.to_vec();
+        let last_delta = last.map_or_else(G1Affine::<E>::default, |last| last.delta_after);
         for point in [verifying.beta_g2, verifying.gamma_g2, verifying.delta_g2] {
             point.write_montgomery(&mut bytes);
         }
@@ -314,6 +328,7 @@ impl<'a> KeyFile<'a> {
     /// # Errors
     ///
     /// [`KeyError`] if the key must not be used.
+    #[inline(never)]
     pub fn check_secrets(&self) -> Result<(), KeyError> {
         if !self.are_secrets_checked.load(Ordering::Relaxed) {
             self.header.check(&self.ceremony)?;
@@ -333,11 +348,13 @@ impl<'a> KeyFile<'a> {
     /// # Errors
     ///
     /// [`ReadError`] for the first invalid point.
+    #[inline(never)]
     pub fn check_subgroup(&self) -> Result<(), ReadError> {
-        for (first_wire, points) in (0..).step_by(self.piece_len()).zip(self.b_g2()) {
-            check::subgroup(&points?, first_wire)?;
+        let len = self.piece_len();
+        for list in self.lists.in_g1() {
+            list.check_subgroup(len, self.release)?;
         }
-        Ok(())
+        self.lists.b_g2.check_subgroup(len, self.release)
     }
 
     /// Does the work of a proof that needs no witness, and returns the key's verifier: checks the
@@ -349,15 +366,20 @@ impl<'a> KeyFile<'a> {
     /// # Errors
     ///
     /// [`ReadError`] if the key must not be used.
-    pub fn prepare(&self) -> Result<&Verifier, ReadError> {
+    #[inline(never)]
+    pub fn prepare(&self) -> Result<&Verifier<E>, ReadError> {
         if let Some(verifier) = self.verifier.get() {
             return Ok(verifier);
         }
         self.check_secrets()?;
-        let mut b_g1 = self.pieces::<G1Affine>(&self.lists.b_g1, self.piece_len());
+        let mut b_g1 = self.lists.b_g1.pieces(self.piece_len(), self.release);
         let (verifier, b_g1) = rayon::join(
             || Verifier::from_checked(self.header.verifying.clone()),
-            || b_g1.try_for_each(|points| points.map(drop)),
+            || match PointList::<E::Group1>::HAS_COFACTOR {
+                // The subgroup check has read them.
+                true => Ok(()),
+                false => b_g1.try_for_each(|points| points.map(drop)),
+            },
         );
         b_g1?;
         Ok(self.verifier.get_or_init(|| verifier))
@@ -365,7 +387,7 @@ impl<'a> KeyFile<'a> {
 
     /// Returns the long lists, which are checked while they are read. Together with
     /// [`Self::prepare`], these are the checks of [`ProvingKey::check`].
-    pub(crate) fn stream(&self) -> Result<KeyStream<'_>, ReadError> {
+    pub(crate) fn stream(&self) -> Result<KeyStream<'_, E>, ReadError> {
         let Self { header, lists, .. } = self;
         let matrices = self.matrices()?;
         Ok(KeyStream {
@@ -373,47 +395,16 @@ impl<'a> KeyFile<'a> {
             beta_g1: header.beta_g1,
             delta_g1: header.delta_g1,
             multiply: Box::new(move |wires| matrices.multiply(wires, self.release)),
-            a_g1: self.pieces(&lists.a_g1, self.piece_len()),
-            b_g1: self.pieces(&lists.b_g1, self.piece_len()),
-            b_g2: self.b_g2(),
-            l_g1: self.pieces(&lists.l_g1, self.piece_len()),
+            a_g1: lists.a_g1.pieces(self.piece_len(), self.release),
+            b_g1: lists.b_g1.pieces(self.piece_len(), self.release),
+            b_g2: lists.b_g2.pieces(self.piece_len(), self.release),
+            l_g1: lists.l_g1.pieces(self.piece_len(), self.release),
             // The memory of the FFT is free by then.
-            h_g1: self.pieces(&lists.h_g1, PIECE),
+            h_g1: lists.h_g1.pieces(PIECE, self.release),
         })
     }
 
-    /// Returns the pieces of B in G2. They end with an error if they differ from the first reading.
-    fn b_g2(&self) -> Pieces<'_, G2Affine> {
-        let mut pieces = self.pieces(&self.lists.b_g2, self.piece_len());
-        // The hasher is taken after the last piece, so the digests are compared only once.
-        let mut hasher = Some(b_g2_hasher());
-        Box::new(std::iter::from_fn(move || match pieces.next() {
-            Some(Ok(points)) => {
-                hash_points(hasher.as_mut()?, &points);
-                Some(Ok(points))
-            }
-            None => {
-                let checked = self.check_unchanged(&hasher.take()?);
-                checked.err().map(|error| Err(error.into()))
-            }
-            error => error,
-        }))
-    }
-
-    /// Stores the digest of the first reading of B in G2, and compares later readings with it.
-    fn check_unchanged(&self, hasher: &blake3::Hasher) -> Result<(), FormatError> {
-        let digest = Digest(hasher.finalize().into());
-        if *self.b_g2_digest.get_or_init(|| digest) == digest {
-            return Ok(());
-        }
-        Err(FormatError {
-            file: MAGIC,
-            offset: self.lists.b_g2.range().start as u64,
-            problem: "the file has changed while it was read".to_owned(),
-        })
-    }
-
-    fn matrices(&self) -> Result<Matrices<'_>, ReadError> {
+    fn matrices(&self) -> Result<Matrices<'_, E>, ReadError> {
         Matrices::new(self.lists.coefficients.clone(), &self.header)
     }
 
@@ -422,20 +413,11 @@ impl<'a> KeyFile<'a> {
     fn piece_len(&self) -> usize {
         (self.header.wires as usize / 4).clamp(PIECE / 8, PIECE)
     }
-
-    /// Reads a list piece by piece, and releases the bytes of each piece once it is decoded.
-    fn pieces<P: Point>(&self, list: &List<'a>, len: usize) -> Pieces<'_, P> {
-        Box::new(list.chunks(len).map(move |piece| {
-            let items = read_point_list(&piece)?;
-            (self.release)(piece.range());
-            Ok(items.into())
-        }))
-    }
 }
 
-/// The short sections of a proving key, for [`crate::prove::split`].
+/// The short sections of a proving key over BN254, for [`crate::prove::split`].
 pub struct KeySummary {
-    pub(crate) header: Header,
+    pub(crate) header: Header<Bn254>,
     ceremony: Ceremony,
 }
 
@@ -452,7 +434,12 @@ impl KeySummary {
         let ceremony = read_ceremony(sections.section(CEREMONY)?)?;
 
         let inputs = header.public as usize + 1;
-        let ic = List::new(sections.section(IC)?, inputs, G1Affine::BYTES, "points")?;
+        let ic = List::new(
+            sections.section(IC)?,
+            inputs,
+            G1Affine::<Bn254>::BYTES,
+            "points",
+        )?;
         header.verifying.ic = read_point_list(&ic)?;
 
         Ok(Self { header, ceremony })
@@ -482,37 +469,30 @@ impl KeySummary {
     }
 
     /// Multiplies the matrices in `section`, the content of a key's section, by the wires.
-    pub(crate) fn multiply(&self, section: &[u8], wires: &[Fr]) -> Result<Rows, ReadError> {
+    pub(crate) fn multiply(
+        &self,
+        section: &[u8],
+        wires: &[Fr<Bn254>],
+    ) -> Result<Rows<Fr<Bn254>>, ReadError> {
         let list = coefficients::list(Cursor::new(MAGIC, section, 0))?;
         Matrices::new(list, &self.header)?.multiply(wires, &|_| {})
     }
 }
 
-fn b_g2_hasher() -> blake3::Hasher {
-    blake3::Hasher::new_derive_key("keyproof: B in G2")
-}
-
-/// Hashes the bytes that the points have in a file.
-fn hash_points(hasher: &mut blake3::Hasher, points: &[G2Affine]) {
-    // BLAKE3 fills its vectors from 16 KiB on.
-    let mut bytes = Vec::new();
-    for points in points.chunks(1 << 9) {
-        bytes.clear();
-        for point in points {
-            point.write_montgomery(&mut bytes);
-        }
-        hasher.update(&bytes);
-    }
-}
-
 /// The long sections of a key.
-struct Lists<'a> {
+struct Lists<'a, E: Curve> {
     coefficients: List<'a>,
-    a_g1: List<'a>,
-    b_g1: List<'a>,
-    b_g2: List<'a>,
-    l_g1: List<'a>,
-    h_g1: List<'a>,
+    a_g1: PointList<'a, E::Group1>,
+    b_g1: PointList<'a, E::Group1>,
+    b_g2: PointList<'a, E::Group2>,
+    l_g1: PointList<'a, E::Group1>,
+    h_g1: PointList<'a, E::Group1>,
+}
+
+impl<'a, E: Curve> Lists<'a, E> {
+    fn in_g1(&self) -> [&PointList<'a, E::Group1>; 4] {
+        [&self.a_g1, &self.b_g1, &self.l_g1, &self.h_g1]
+    }
 }
 
 fn read_protocol(mut cursor: Cursor<'_>) -> Result<(), FormatError> {
@@ -526,25 +506,25 @@ fn read_protocol(mut cursor: Cursor<'_>) -> Result<(), FormatError> {
     Err(cursor.error_at(at, format!("the key is for {name}, not for Groth16")))
 }
 
-pub(crate) struct Header {
+pub(crate) struct Header<E: Curve> {
     /// The verification key. [`read_header`] leaves its list `ic` empty.
-    pub(crate) verifying: VerifyingKey,
-    pub(crate) beta_g1: G1Affine,
-    pub(crate) delta_g1: G1Affine,
+    pub(crate) verifying: VerifyingKey<E>,
+    pub(crate) beta_g1: G1Affine<E>,
+    pub(crate) delta_g1: G1Affine<E>,
     wires: u32,
     public: u32,
     domain_size: u32,
 }
 
-impl Header {
-    fn check(&self, ceremony: &Ceremony) -> Result<(), KeyError> {
+impl<E: Curve> Header<E> {
+    fn check(&self, ceremony: &Ceremony<E>) -> Result<(), KeyError> {
         check::secrets(&self.verifying, self.beta_g1, self.delta_g1, ceremony)
     }
 }
 
-fn read_header(mut cursor: Cursor<'_>) -> Result<Header, FormatError> {
-    read_modulus::<Fq>(&mut cursor)?;
-    read_modulus::<Fr>(&mut cursor)?;
+fn read_header<E: Curve>(mut cursor: Cursor<'_>) -> Result<Header<E>, FormatError> {
+    read_modulus::<Fq<E>>(&mut cursor, E::NAME)?;
+    read_modulus::<Fr<E>>(&mut cursor, E::NAME)?;
 
     let at = cursor.offset();
     let wires = cursor.u32()?;
@@ -592,10 +572,10 @@ fn read_header(mut cursor: Cursor<'_>) -> Result<Header, FormatError> {
     })
 }
 
-fn read_ceremony(mut cursor: Cursor<'_>) -> Result<Ceremony, FormatError> {
+fn read_ceremony<E: Curve>(mut cursor: Cursor<'_>) -> Result<Ceremony<E>, FormatError> {
     let circuit_hash = read_hash(&mut cursor)?;
     let count = cursor.u32()? as usize;
-    cursor.expect_at_least(count, EMPTY_CONTRIBUTION_BYTES, "contributions")?;
+    cursor.expect_at_least(count, empty_contribution_bytes::<E>(), "contributions")?;
 
     let mut contributions = Vec::with_capacity(count);
     for _ in 0..count {
@@ -626,7 +606,8 @@ fn read_ceremony(mut cursor: Cursor<'_>) -> Result<Ceremony, FormatError> {
 /// # Panics
 ///
 /// If there are 2^32 coefficients or contributions.
-pub fn write(key: &ProvingKey, out: &mut dyn Write) -> io::Result<()> {
+#[inline(never)]
+pub fn write<E: Curve>(key: &ProvingKey<E>, out: &mut dyn Write) -> io::Result<()> {
     let ceremony = ceremony(&key.ceremony)?;
     let order = if key.ceremony.contributions.is_empty() {
         FRESH_SECTIONS
@@ -653,10 +634,10 @@ pub fn write(key: &ProvingKey, out: &mut dyn Write) -> io::Result<()> {
     Ok(())
 }
 
-fn header(key: &ProvingKey) -> Vec<u8> {
+fn header<E: Curve>(key: &ProvingKey<E>) -> Vec<u8> {
     let mut out = Vec::new();
-    write_modulus::<Fq>(&mut out);
-    write_modulus::<Fr>(&mut out);
+    write_modulus::<Fq<E>>(&mut out);
+    write_modulus::<Fr<E>>(&mut out);
 
     let public = u32::try_from(key.num_public()).expect("fewer public inputs than wires");
     for number in [key.wires, public, key.domain_size] {
@@ -672,7 +653,7 @@ fn header(key: &ProvingKey) -> Vec<u8> {
     out
 }
 
-fn ceremony(ceremony: &Ceremony) -> io::Result<Vec<u8>> {
+fn ceremony<E: Curve>(ceremony: &Ceremony<E>) -> io::Result<Vec<u8>> {
     let mut out = ceremony.circuit_hash.to_vec();
     let count = u32::try_from(ceremony.contributions.len()).expect("fewer than 2^32 contributions");
     out.extend(count.to_le_bytes());

@@ -20,12 +20,13 @@
 //! checks cannot find out whether a contributor deleted the secret, or whether the key belongs to
 //! the circuit. For that, verify the whole ceremony against constraints and powers of tau.
 
-use ark_bn254::{G1Affine, G2Affine};
 use ark_ec::AffineRepr;
+use ark_ec::short_weierstrass::Affine;
 use ark_ff::One;
+use curves::{Curve, G1Affine, G2Affine, Group, ScalarField};
 
 use super::{Ceremony, Coefficient, MatrixName, ProvingKey, VerifyingKey};
-use bn254::curve::{EncodingError, Point};
+use curves::encoding::{EncodingError, Point};
 use ptau::ratio::{have_small_ratio, same_ratio};
 
 /// Reasons why a key is unsafe or malformed.
@@ -114,8 +115,8 @@ pub enum Element {
     Delta,
     /// The point of the public input with this index. Index 0 is the constant 1.
     Input(usize),
-    /// The point of matrix B in G2 for the wire with this index.
-    WireInG2(usize),
+    /// The point with this index in the proving key's list with this name.
+    Listed(&'static str, usize),
 }
 
 impl std::fmt::Display for Element {
@@ -127,29 +128,29 @@ impl std::fmt::Display for Element {
             Self::Delta => formatter.write_str("delta"),
             Self::Input(0) => formatter.write_str("the point of the constant 1"),
             Self::Input(index) => write!(formatter, "the point of public input {index}"),
-            Self::WireInG2(wire) => write!(formatter, "B of wire {wire} in G2"),
+            Self::Listed(list, index) => write!(formatter, "point {index} of the list {list}"),
         }
     }
 }
 
-impl VerifyingKey {
-    /// Checks everything that can be checked with a verification key alone. Takes three subgroup
-    /// checks and no pairing.
+impl<E: Curve> VerifyingKey<E> {
+    /// Checks everything that can be checked with a verification key alone. Takes no pairing.
     ///
     /// # Errors
     ///
     /// [`KeyError`].
+    #[inline(never)]
     pub fn check(&self) -> Result<(), KeyError> {
         if self.ic.is_empty() {
             return Err(KeyError::Shape(ShapeError::NoConstant));
         }
 
-        check_g1(self.alpha_g1, Element::Alpha)?;
-        check_g2(self.beta_g2, Element::Beta)?;
-        check_g2(self.gamma_g2, Element::Gamma)?;
-        check_g2(self.delta_g2, Element::Delta)?;
+        check_point(self.alpha_g1, Element::Alpha)?;
+        check_point(self.beta_g2, Element::Beta)?;
+        check_point(self.gamma_g2, Element::Gamma)?;
+        check_point(self.delta_g2, Element::Delta)?;
         for (index, point) in self.ic.iter().enumerate() {
-            check_g1(*point, Element::Input(index))?;
+            check_point(*point, Element::Input(index))?;
         }
 
         if self.gamma_g2 == self.delta_g2 {
@@ -160,7 +161,7 @@ impl VerifyingKey {
 
     /// Refuses secrets and ratios of secrets that anyone can guess.
     fn check_ratios(&self) -> Result<(), KeyError> {
-        if have_small_ratio(self.alpha_g1, G1Affine::generator()) {
+        if have_small_ratio(self.alpha_g1, G1Affine::<E>::generator()) {
             return Err(KeyError::KnownSecret(Element::Alpha));
         }
 
@@ -171,7 +172,7 @@ impl VerifyingKey {
         // In every key of snarkjs, gamma is the generator. That is safe as long as beta and delta
         // are unknown.
         for (point, element) in [beta, delta] {
-            if have_small_ratio(point, G2Affine::generator()) {
+            if have_small_ratio(point, G2Affine::<E>::generator()) {
                 return Err(KeyError::KnownSecret(element));
             }
         }
@@ -186,24 +187,12 @@ impl VerifyingKey {
     }
 }
 
-fn check_g1(point: G1Affine, element: Element) -> Result<(), KeyError> {
-    check_point(point, element, G1Affine::is_on_curve)
-}
-
-fn check_g2(point: G2Affine, element: Element) -> Result<(), KeyError> {
-    check_point(point, element, G2Affine::is_on_curve)
-}
-
-fn check_point<P: Point>(
-    point: P,
-    element: Element,
-    on_curve: impl Fn(&P) -> bool,
-) -> Result<(), KeyError> {
+fn check_point<P: Group>(point: Affine<P>, element: Element) -> Result<(), KeyError> {
     if point.is_zero() {
         return Err(KeyError::Identity(element));
     }
 
-    let error = if !on_curve(&point) {
+    let error = if !point.is_on_curve() {
         EncodingError::NotOnCurve
     } else if !point.in_subgroup() {
         EncodingError::NotInSubgroup
@@ -213,8 +202,8 @@ fn check_point<P: Point>(
     Err(KeyError::Point { element, error })
 }
 
-impl ProvingKey {
-    /// Checks everything except the subgroup of the wires' points in G2, which
+impl<E: Curve> ProvingKey<E> {
+    /// Checks everything except the subgroup of the points in the long lists, which
     /// [`Self::check_subgroup`] checks.
     ///
     /// Takes four pairings and one pass over the coefficients.
@@ -222,20 +211,29 @@ impl ProvingKey {
     /// # Errors
     ///
     /// [`KeyError`].
+    #[inline(never)]
     pub fn check(&self) -> Result<(), KeyError> {
         secrets(&self.verifying, self.beta_g1, self.delta_g1, &self.ceremony)?;
         self.check_shape().map_err(KeyError::Shape)
     }
 
-    /// Checks that the points of all wires in G2 are in the subgroup of prime order. This takes
-    /// about as long as computing a proof's point in G2, so the crate `zk-program` caches the
-    /// result. In G1 every point of the curve is in the subgroup.
+    /// Checks that the points of the long lists are in the subgroup of prime order. This takes
+    /// longer than a proof's sums in the same group, so the crate `zk-program` caches the result.
+    /// In G1 of BN254, every point of the curve is in the subgroup.
     ///
     /// # Errors
     ///
-    /// [`KeyError::Point`] with the first invalid wire.
+    /// [`KeyError::Point`] with the first invalid point.
     pub fn check_subgroup(&self) -> Result<(), KeyError> {
-        subgroup(&self.b_g2, 0)
+        for (name, list) in [
+            ("A", &self.a_g1),
+            ("B in G1", &self.b_g1),
+            ("L", &self.l_g1),
+            ("H", &self.h_g1),
+        ] {
+            subgroup(list, |index| Element::Listed(name, index))?;
+        }
+        subgroup(&self.b_g2, |index| Element::Listed("B in G2", index))
     }
 
     fn check_shape(&self) -> Result<(), ShapeError> {
@@ -262,7 +260,7 @@ impl ProvingKey {
         }
 
         let fits =
-            |term: &Coefficient| term.wire < self.wires && term.constraint < self.domain_size;
+            |term: &Coefficient<_>| term.wire < self.wires && term.constraint < self.domain_size;
         if let Some(index) = self.coefficients.iter().position(|term| !fits(term)) {
             return Err(ShapeError::Coefficient(index));
         }
@@ -277,17 +275,20 @@ impl ProvingKey {
 }
 
 /// Checks the parts of a proving key that are not long lists.
-pub(crate) fn secrets(
-    verifying: &VerifyingKey,
-    beta_g1: G1Affine,
-    delta_g1: G1Affine,
-    ceremony: &Ceremony,
+pub(crate) fn secrets<E: Curve>(
+    verifying: &VerifyingKey<E>,
+    beta_g1: G1Affine<E>,
+    delta_g1: G1Affine<E>,
+    ceremony: &Ceremony<E>,
 ) -> Result<(), KeyError> {
     verifying.check()?;
+    for (point, element) in [(beta_g1, Element::Beta), (delta_g1, Element::Delta)] {
+        subgroup(&[point], |_| element)?;
+    }
 
     let (is_same_beta, is_same_delta) = rayon::join(
-        || have_same_secret(beta_g1, verifying.beta_g2),
-        || have_same_secret(delta_g1, verifying.delta_g2),
+        || have_same_secret::<E>(beta_g1, verifying.beta_g2),
+        || have_same_secret::<E>(delta_g1, verifying.delta_g2),
     );
     if !is_same_beta {
         return Err(KeyError::Differs(Element::Beta));
@@ -303,15 +304,17 @@ pub(crate) fn secrets(
     }
 }
 
-/// Checks that the points of the wires from `first_wire` on are in the subgroup.
-pub(crate) fn subgroup(b_g2: &[G2Affine], first_wire: usize) -> Result<(), KeyError> {
-    match Point::find_non_subgroup_point(b_g2) {
-        None => Ok(()),
-        Some(index) => Err(KeyError::Point {
-            element: Element::WireInG2(first_wire + index),
+/// Checks that points are in the subgroup. `name` names the point with an index.
+pub(crate) fn subgroup<P: Point>(
+    points: &[P],
+    name: impl FnOnce(usize) -> Element,
+) -> Result<(), KeyError> {
+    P::find_non_subgroup_point(points).map_or(Ok(()), |index| {
+        Err(KeyError::Point {
+            element: name(index),
             error: EncodingError::NotInSubgroup,
-        }),
-    }
+        })
+    })
 }
 
 /// The rows at the end of the matrix A: one for the constant 1 and one for each public input.
@@ -324,7 +327,10 @@ pub(crate) struct PublicRows {
 
 impl PublicRows {
     /// Checks that `added`, the last coefficients of a key, are these rows.
-    pub(crate) fn new(added: &[Coefficient], public: usize) -> Result<Self, ShapeError> {
+    pub(crate) fn new<F: ScalarField>(
+        added: &[Coefficient<F>],
+        public: usize,
+    ) -> Result<Self, ShapeError> {
         let first = added.first().map_or(0, |term| term.constraint);
         let expected = (0..=public as u32).map(|wire| Coefficient {
             matrix: MatrixName::A,
@@ -341,7 +347,7 @@ impl PublicRows {
 
     /// Checks that another coefficient is in an earlier row.
     #[inline]
-    pub(crate) fn check_before(&self, other: &Coefficient) -> Result<(), ShapeError> {
+    pub(crate) fn check_before<F>(&self, other: &Coefficient<F>) -> Result<(), ShapeError> {
         if other.constraint < self.first {
             Ok(())
         } else {
@@ -351,9 +357,9 @@ impl PublicRows {
 }
 
 /// Returns true if both points are the same multiple of their generators.
-fn have_same_secret(in_g1: G1Affine, in_g2: G2Affine) -> bool {
-    same_ratio(
-        (G1Affine::generator(), in_g1),
-        (G2Affine::generator(), in_g2),
+fn have_same_secret<E: Curve>(in_g1: G1Affine<E>, in_g2: G2Affine<E>) -> bool {
+    same_ratio::<E>(
+        (G1Affine::<E>::generator(), in_g1),
+        (G2Affine::<E>::generator(), in_g2),
     )
 }

@@ -3,11 +3,8 @@
 use std::hint::select_unpredictable;
 use std::sync::{Mutex, PoisonError};
 
-use ark_bn254::Fr;
-use ark_ff::{AdditiveGroup, Field};
-use bn254::Wiped;
-use bn254::fft::Rows;
-use bn254::field::Arithmetic;
+use curves::fft::Rows;
+use curves::{ScalarField, Wiped};
 
 use super::{Coefficient, MatrixName, ReadError};
 
@@ -17,14 +14,14 @@ pub(crate) const TERMS_PER_TASK: usize = 1 << 14;
 const SUMS_PER_LOCK: usize = 1 << 9;
 
 /// The rows of both products, to which several threads add terms in any order.
-pub(crate) struct MatrixProduct<'a> {
-    wires: &'a [Fr],
-    rows: Mutex<[Wiped<Fr>; 2]>,
+pub(crate) struct MatrixProduct<'a, F: Copy> {
+    wires: &'a [F],
+    rows: Mutex<[Wiped<F>; 2]>,
 }
 
-impl<'a> MatrixProduct<'a> {
-    pub(crate) fn new(domain_size: u32, wires: &'a [Fr]) -> Self {
-        let zeros = || Wiped(vec![Fr::ZERO; domain_size as usize]);
+impl<'a, F: ScalarField> MatrixProduct<'a, F> {
+    pub(crate) fn new(domain_size: u32, wires: &'a [F]) -> Self {
+        let zeros = || Wiped(vec![F::ZERO; domain_size as usize]);
         let rows = Mutex::new(rayon::join(zeros, zeros).into());
         Self { wires, rows }
     }
@@ -32,10 +29,10 @@ impl<'a> MatrixProduct<'a> {
     /// Adds each coefficient times its wire to its row. Both must exist.
     pub(crate) fn add(
         &self,
-        terms: impl Iterator<Item = Result<Coefficient, ReadError>>,
+        terms: impl Iterator<Item = Result<Coefficient<F>, ReadError>>,
     ) -> Result<(), ReadError> {
         // Keys list the terms of a row together, so most additions need no lock.
-        let mut sums: Wiped<(MatrixName, u32, Fr)> = Wiped::with_capacity(SUMS_PER_LOCK);
+        let mut sums: Wiped<(MatrixName, u32, F)> = Wiped::with_capacity(SUMS_PER_LOCK);
         for term in terms {
             let term = term?;
             let product = self.times_wire(&term);
@@ -57,17 +54,18 @@ impl<'a> MatrixProduct<'a> {
 
     /// In many circuits most wires are bits, which need no multiplication.
     #[inline]
-    fn times_wire(&self, term: &Coefficient) -> Fr {
+    fn times_wire(&self, term: &Coefficient<F>) -> F {
         let wire = &self.wires[term.wire as usize];
-        let difference = |other: Fr| (0..4).fold(0, |all, at| all | wire.0.0[at] ^ other.0.0[at]);
-        let (from_zero, from_one) = (difference(Fr::ZERO), difference(Fr::ONE));
+        let difference =
+            |other: F| (0..4).fold(0, |all, at| all | wire.words().0[at] ^ other.words().0[at]);
+        let (from_zero, from_one) = (difference(F::ZERO), difference(F::ONE));
         match from_zero.min(from_one) {
             0 => *select_unpredictable(from_zero == 0, wire, &term.value),
             _ => term.value.times(wire),
         }
     }
 
-    fn move_to_rows(&self, sums: &mut Vec<(MatrixName, u32, Fr)>) {
+    fn move_to_rows(&self, sums: &mut Vec<(MatrixName, u32, F)>) {
         let mut rows = self.rows.lock().unwrap_or_else(PoisonError::into_inner);
         for (matrix, row, sum) in sums.drain(..) {
             let row = &mut rows[matrix as usize][row as usize];
@@ -76,7 +74,7 @@ impl<'a> MatrixProduct<'a> {
     }
 
     /// Returns the rows. Each coefficient was given times `scale`.
-    pub(crate) fn finish(self, scale: Fr) -> Rows {
+    pub(crate) fn finish(self, scale: F) -> Rows<F> {
         let [a, b] = self
             .rows
             .into_inner()

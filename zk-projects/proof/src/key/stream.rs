@@ -2,9 +2,9 @@
 
 use std::borrow::Cow;
 
-use ark_bn254::{Fr, G1Affine, G2Affine};
 use ark_ff::Field;
-use bn254::fft::Rows;
+use curves::fft::Rows;
+use curves::{Curve, Fr, G1Affine, G2Affine};
 use ptau::binary::FormatError;
 use rayon::prelude::*;
 
@@ -27,25 +27,26 @@ pub(crate) type Pieces<'a, T> =
     Box<dyn Iterator<Item = Result<Cow<'a, [T]>, ReadError>> + Send + 'a>;
 
 /// A function that multiplies the matrices A and B by the wires.
-pub(crate) type Multiply<'a> = Box<dyn FnOnce(&[Fr]) -> Result<Rows, ReadError> + Send + 'a>;
+pub(crate) type Multiply<'a, E> =
+    Box<dyn FnOnce(&[Fr<E>]) -> Result<Rows<Fr<E>>, ReadError> + Send + 'a>;
 
 /// The parts of a [`ProvingKey`] that a proof needs. The key is valid only if every list can be
 /// read to its end.
-pub(crate) struct KeyStream<'a> {
-    pub(crate) verifying: &'a VerifyingKey,
-    pub(crate) beta_g1: G1Affine,
-    pub(crate) delta_g1: G1Affine,
-    pub(crate) multiply: Multiply<'a>,
-    pub(crate) a_g1: Pieces<'a, G1Affine>,
-    pub(crate) b_g1: Pieces<'a, G1Affine>,
-    pub(crate) b_g2: Pieces<'a, G2Affine>,
-    pub(crate) l_g1: Pieces<'a, G1Affine>,
-    pub(crate) h_g1: Pieces<'a, G1Affine>,
+pub(crate) struct KeyStream<'a, E: Curve> {
+    pub(crate) verifying: &'a VerifyingKey<E>,
+    pub(crate) beta_g1: G1Affine<E>,
+    pub(crate) delta_g1: G1Affine<E>,
+    pub(crate) multiply: Multiply<'a, E>,
+    pub(crate) a_g1: Pieces<'a, G1Affine<E>>,
+    pub(crate) b_g1: Pieces<'a, G1Affine<E>>,
+    pub(crate) b_g2: Pieces<'a, G2Affine<E>>,
+    pub(crate) l_g1: Pieces<'a, G1Affine<E>>,
+    pub(crate) h_g1: Pieces<'a, G1Affine<E>>,
 }
 
-impl ProvingKey {
+impl<E: Curve> ProvingKey<E> {
     /// Returns the lists of a checked key, each as one piece.
-    pub(crate) fn stream(&self) -> KeyStream<'_> {
+    pub(crate) fn stream(&self) -> KeyStream<'_, E> {
         KeyStream {
             verifying: &self.verifying,
             beta_g1: self.beta_g1,
@@ -54,7 +55,7 @@ impl ProvingKey {
                 let product = MatrixProduct::new(self.domain_size, wires);
                 let tasks = self.coefficients.par_chunks(TERMS_PER_TASK);
                 tasks.try_for_each(|terms| product.add(terms.iter().copied().map(Ok)))?;
-                Ok(product.finish(Fr::ONE))
+                Ok(product.finish(Fr::<E>::ONE))
             }),
             a_g1: whole(&self.a_g1),
             b_g1: whole(&self.b_g1),

@@ -1,4 +1,4 @@
-//! The prover of ark-groth16, for keys of snarkjs.
+//! The prover of ark-groth16, for keys of snarkjs over BN254.
 //!
 //! The H points of a snarkjs key are Lagrange points on the odd coset (see [`super`]), while those
 //! of an arkworks key are powers of tau. arkworks lets the caller replace the computation of their

@@ -39,11 +39,11 @@
 mod arkworks;
 pub mod split;
 
-use ark_bn254::{Fr, G1Affine, G1Projective, G2Affine, G2Projective};
 use ark_ec::CurveGroup;
 use ark_ec::scalar_mul::glv::GLVConfig;
 use ark_ec::short_weierstrass::{Affine, Projective};
 use ark_ff::{One, Zero};
+use curves::{Bn254, Curve, Fr, G1Affine, G1Projective, G2Affine, G2Projective, ScalarField};
 use rand_chacha::rand_core::CryptoRngCore;
 
 use crate::files::zkey::KeyFile;
@@ -52,9 +52,9 @@ use crate::key::{KeyError, ProvingKey, ReadError};
 use crate::r1cs::R1cs;
 use crate::verify::{Proof, Verifier, VerifyError};
 pub use arkworks::ArkworksKey;
-use bn254::msm::{Sum, Windows};
-use bn254::scalar::Scalar;
-use bn254::{Curve, Wiped};
+use curves::msm::{Sum, Windows};
+use curves::scalar::Scalar;
+use curves::{Group, Wiped};
 use ptau::ceremony::secret;
 
 /// Reasons why proving fails.
@@ -87,6 +87,9 @@ pub enum ProveError {
         "the proof does not verify ({0}): the witness does not satisfy the circuit of this key"
     )]
     Rejected(VerifyError),
+    /// [`Backend::Arkworks`] was chosen for BLS12-381.
+    #[error("ark-groth16 is built in only for BN254: use the default prover")]
+    NoBackend,
     /// The file of the key is refused. Only [`prove_from_file`] returns this error.
     #[error(transparent)]
     Key(#[from] ReadError),
@@ -99,7 +102,7 @@ impl ProveError {
     ///
     /// If the constraints have another number of wires than the key.
     #[must_use]
-    pub fn with_constraint(self, r1cs: &R1cs, wires: &[Fr]) -> Self {
+    pub fn with_constraint<E: Curve>(self, r1cs: &R1cs<E>, wires: &[Fr<E>]) -> Self {
         match self {
             Self::Rejected(_) => r1cs
                 .first_unsatisfied(wires)
@@ -114,27 +117,28 @@ impl ProveError {
 pub enum Backend {
     /// The prover of this module.
     Keyproof,
-    /// ark-groth16. It is slower, copies the key, and does not wipe the witness from memory.
+    /// ark-groth16, for BN254 only. It is slower, copies the key, and does not wipe the witness from memory.
     Arkworks,
 }
 
 /// A checked proving key in memory, for any number of proofs.
 #[derive(Debug, Clone)]
-pub struct Prover {
-    key: ProvingKey,
-    verifier: Verifier,
+pub struct Prover<E: Curve = Bn254> {
+    key: ProvingKey<E>,
+    verifier: Verifier<E>,
     /// The backend. As a function, ark-groth16's prover stays out of programs that never choose
     /// it, such as the prover for browsers.
-    compute: fn(&Self, &[Fr], &Fr, &Fr) -> Result<Proof, ReadError>,
+    compute: fn(&Self, &[Fr<E>], &Fr<E>, &Fr<E>) -> Result<Proof<E>, ReadError>,
 }
 
-impl Prover {
+impl<E: Curve> Prover<E> {
     /// Checks a proving key.
     ///
     /// # Errors
     ///
     /// [`KeyError`] if the key must not be used.
-    pub fn new(key: ProvingKey) -> Result<Self, KeyError> {
+    #[inline(never)]
+    pub fn new(key: ProvingKey<E>) -> Result<Self, KeyError> {
         key.check_subgroup()?;
         Self::with_subgroup_checked(key)
     }
@@ -145,7 +149,8 @@ impl Prover {
     /// # Errors
     ///
     /// [`KeyError`] if the key must not be used.
-    pub fn with_subgroup_checked(key: ProvingKey) -> Result<Self, KeyError> {
+    #[inline(never)]
+    pub fn with_subgroup_checked(key: ProvingKey<E>) -> Result<Self, KeyError> {
         key.check()?;
         Ok(Self {
             verifier: Verifier::from_checked(key.verifying.clone()),
@@ -154,25 +159,15 @@ impl Prover {
         })
     }
 
-    /// Chooses the implementation. The default is [`Backend::Keyproof`].
-    #[must_use]
-    pub fn with_backend(self, backend: Backend) -> Self {
-        let compute = match backend {
-            Backend::Keyproof => Self::assemble,
-            Backend::Arkworks => Self::assemble_with_arkworks,
-        };
-        Self { compute, ..self }
-    }
-
     /// Returns the proving key.
     #[must_use]
-    pub fn key(&self) -> &ProvingKey {
+    pub fn key(&self) -> &ProvingKey<E> {
         &self.key
     }
 
     /// Returns the verifier for the same key.
     #[must_use]
-    pub fn verifier(&self) -> &Verifier {
+    pub fn verifier(&self) -> &Verifier<E> {
         &self.verifier
     }
 
@@ -182,7 +177,7 @@ impl Prover {
     ///
     /// If the witness has fewer wires than the key has public inputs.
     #[must_use]
-    pub fn public_inputs<'a>(&self, wires: &'a [Fr]) -> &'a [Fr] {
+    pub fn public_inputs<'a>(&self, wires: &'a [Fr<E>]) -> &'a [Fr<E>] {
         &wires[1..=self.key.num_public()]
     }
 
@@ -191,8 +186,13 @@ impl Prover {
     /// # Errors
     ///
     /// [`ProveError`].
-    pub fn prove(&self, wires: &[Fr], random: &mut dyn CryptoRngCore) -> Result<Proof, ProveError> {
-        let compute = |r: &Fr, s: &Fr| (self.compute)(self, wires, r, s);
+    #[inline(never)]
+    pub fn prove(
+        &self,
+        wires: &[Fr<E>],
+        random: &mut dyn CryptoRngCore,
+    ) -> Result<Proof<E>, ProveError> {
+        let compute = |r: &Fr<E>, s: &Fr<E>| (self.compute)(self, wires, r, s);
         checked_proof(&self.verifier, self.key.wires, wires, random, compute)
     }
 
@@ -204,10 +204,10 @@ impl Prover {
     /// [`ProveError`].
     pub fn prove_constraints(
         &self,
-        r1cs: &R1cs,
-        wires: &[Fr],
+        r1cs: &R1cs<E>,
+        wires: &[Fr<E>],
         random: &mut dyn CryptoRngCore,
-    ) -> Result<Proof, ProveError> {
+    ) -> Result<Proof<E>, ProveError> {
         if r1cs.wires != self.key.wires || r1cs.num_public() as usize != self.key.num_public() {
             return Err(ProveError::ForeignConstraints);
         }
@@ -215,12 +215,29 @@ impl Prover {
         proof.map_err(|error| error.with_constraint(r1cs, wires))
     }
 
-    fn assemble_with_arkworks(&self, wires: &[Fr], r: &Fr, s: &Fr) -> Result<Proof, ReadError> {
-        Ok(ArkworksKey::new(self.key.clone()).prove(wires, r, s))
+    fn assemble(&self, wires: &[Fr<E>], r: &Fr<E>, s: &Fr<E>) -> Result<Proof<E>, ReadError> {
+        assemble(self.key.stream(), wires, r, s)
+    }
+}
+
+impl Prover {
+    /// Chooses the implementation. The default is [`Backend::Keyproof`].
+    #[must_use]
+    pub fn with_backend(self, backend: Backend) -> Self {
+        let compute = match backend {
+            Backend::Keyproof => Self::assemble,
+            Backend::Arkworks => Self::assemble_with_arkworks,
+        };
+        Self { compute, ..self }
     }
 
-    fn assemble(&self, wires: &[Fr], r: &Fr, s: &Fr) -> Result<Proof, ReadError> {
-        assemble(self.key.stream(), wires, r, s)
+    fn assemble_with_arkworks(
+        &self,
+        wires: &[Fr<Bn254>],
+        r: &Fr<Bn254>,
+        s: &Fr<Bn254>,
+    ) -> Result<Proof<Bn254>, ReadError> {
+        Ok(ArkworksKey::new(self.key.clone()).prove(wires, r, s))
     }
 }
 
@@ -232,24 +249,25 @@ impl Prover {
 /// # Errors
 ///
 /// [`ProveError`].
-pub fn prove_from_file(
-    file: &KeyFile<'_>,
-    wires: &[Fr],
+#[inline(never)]
+pub fn prove_from_file<E: Curve>(
+    file: &KeyFile<'_, E>,
+    wires: &[Fr<E>],
     random: &mut dyn CryptoRngCore,
-) -> Result<Proof, ProveError> {
+) -> Result<Proof<E>, ProveError> {
     let verifier = file.prepare()?;
-    let compute = |r: &Fr, s: &Fr| assemble(file.stream()?, wires, r, s);
+    let compute = |r: &Fr<E>, s: &Fr<E>| assemble(file.stream()?, wires, r, s);
     checked_proof(verifier, file.wires(), wires, random, compute)
 }
 
 /// Checks the shape of the witness, calls `compute` with r and s, and verifies its proof.
-fn checked_proof(
-    verifier: &Verifier,
+fn checked_proof<E: Curve>(
+    verifier: &Verifier<E>,
     key_wires: u32,
-    wires: &[Fr],
+    wires: &[Fr<E>],
     random: &mut dyn CryptoRngCore,
-    compute: impl FnOnce(&Fr, &Fr) -> Result<Proof, ReadError>,
-) -> Result<Proof, ProveError> {
+    compute: impl FnOnce(&Fr<E>, &Fr<E>) -> Result<Proof<E>, ReadError>,
+) -> Result<Proof<E>, ProveError> {
     let found = wires.len();
     let expected = key_wires as usize;
     if found != expected {
@@ -269,7 +287,12 @@ fn checked_proof(
 
 /// Computes the three points of a proof at the same time. While one of them has work for only one
 /// core, the others use the remaining cores.
-fn assemble(key: KeyStream<'_>, wires: &[Fr], r: &Fr, s: &Fr) -> Result<Proof, ReadError> {
+fn assemble<E: Curve>(
+    key: KeyStream<'_, E>,
+    wires: &[Fr<E>],
+    r: &Fr<E>,
+    s: &Fr<E>,
+) -> Result<Proof<E>, ReadError> {
     let verifying = key.verifying;
     let scalars = Scalar::from_elements(wires);
     let windows = Windows::for_scalars(&[&scalars]);
@@ -278,12 +301,12 @@ fn assemble(key: KeyStream<'_>, wires: &[Fr], r: &Fr, s: &Fr) -> Result<Proof, R
     // writes a_i for the wires, x for tau, and u_i, v_i, w_i for the QAP polynomials.
     //
     // A0 = alpha + sum of a_i u_i(x). Also returns B0 in G1 if `blind` needs it.
-    let compute_a0 = || -> Result<(G1Projective, G1Projective), ReadError> {
+    let compute_a0 = || -> Result<(G1Projective<E>, G1Projective<E>), ReadError> {
         let a0 = msm(key.a_g1, &scalars, &windows)? + verifying.alpha_g1;
         if a0.is_zero() {
             return Ok((a0, msm(key.b_g1, &scalars, &windows)? + key.beta_g1));
         }
-        Ok((a0, G1Projective::zero()))
+        Ok((a0, G1Projective::<E>::zero()))
     };
 
     // B0 = beta + sum of a_i v_i(x), in G2 so that the verifier can pair it with A.
@@ -304,7 +327,7 @@ fn assemble(key: KeyStream<'_>, wires: &[Fr], r: &Fr, s: &Fr) -> Result<Proof, R
         // witness goes unnoticed here, but its C(X) differs from the one that the key's L and IC
         // points yield, so the proof fails verification.
         let private = &scalars[verifying.num_public() + 1..];
-        unblinded_c(key.h_g1, rows.quotient(), key.l_g1, private)
+        unblinded_c::<E>(key.h_g1, ScalarField::quotient(rows), key.l_g1, private)
     };
 
     let ((b0, a0), c0) = rayon::join(|| rayon::join(compute_b0, compute_a0), compute_c0);
@@ -319,17 +342,23 @@ fn assemble(key: KeyStream<'_>, wires: &[Fr], r: &Fr, s: &Fr) -> Result<Proof, R
 }
 
 /// A0, B0 and C0: a valid proof that does not hide the witness yet.
-struct Unblinded {
-    a: G1Projective,
+struct Unblinded<E: Curve> {
+    a: G1Projective<E>,
     /// Used only if `a` is zero.
-    b_g1: G1Projective,
-    b_g2: G2Projective,
-    c: G1Projective,
+    b_g1: G1Projective<E>,
+    b_g2: G2Projective<E>,
+    c: G1Projective<E>,
 }
 
-impl Unblinded {
+impl<E: Curve> Unblinded<E> {
     /// Hides the witness with the random numbers r and s.
-    fn blind(mut self, delta_g1: G1Affine, delta_g2: G2Affine, r: &Fr, s: &Fr) -> Proof {
+    fn blind(
+        mut self,
+        delta_g1: G1Affine<E>,
+        delta_g2: G2Affine<E>,
+        r: &Fr<E>,
+        s: &Fr<E>,
+    ) -> Proof<E> {
         if self.a.is_zero() {
             // A malicious setup can cause this for a witness that it has guessed, and dividing by r
             // would not hide it. A0 = delta gives a valid proof too, if B0 is added to C0.
@@ -340,9 +369,9 @@ impl Unblinded {
         // Zero knowledge: A0, B0 and C0 are deterministic, so anyone with the proving key could
         // test a guessed witness against them. The blinded proof still verifies: r cancels in
         // e(A, B) = e(A0, B0) e(s A0, delta), and adding s A0 to C supplies the second factor.
-        let times = ark_bn254::g2::Config::glv_mul_projective;
+        let times = E::Group2::glv_mul_projective;
         Proof {
-            a: (self.a * (Fr::one() / r)).into_affine(),
+            a: (self.a * (Fr::<E>::one() / r)).into_affine(),
             b: times(self.b_g2 + times(delta_g2.into(), *s), *r).into_affine(),
             c: (self.c + self.a * s).into_affine(),
         }
@@ -351,20 +380,20 @@ impl Unblinded {
 
 /// Returns `C0 = sum of h_i H_i + sum of w_i L_i`. For speed, a single multi-scalar multiplication
 /// computes both sums.
-fn unblinded_c(
-    h_g1: Pieces<'_, G1Affine>,
+fn unblinded_c<E: Curve>(
+    h_g1: Pieces<'_, G1Affine<E>>,
     quotient: Wiped<Scalar>,
-    l_g1: Pieces<'_, G1Affine>,
+    l_g1: Pieces<'_, G1Affine<E>>,
     private: &[Scalar],
-) -> Result<G1Projective, ReadError> {
-    let mut sum = Curve::sum(Windows::for_scalars(&[&quotient, private]));
+) -> Result<G1Projective<E>, ReadError> {
+    let mut sum = E::Group1::sum(Windows::for_scalars(&[&quotient, private]));
     add_products(&mut sum, h_g1, &quotient)?;
     drop(quotient);
     add_products(&mut sum, l_g1, private)?;
     Ok(sum.finish())
 }
 
-fn msm<P: Curve>(
+fn msm<P: Group>(
     points: Pieces<'_, Affine<P>>,
     scalars: &[Scalar],
     windows: &Windows,
@@ -374,7 +403,7 @@ fn msm<P: Curve>(
     Ok(sum.finish())
 }
 
-fn add_products<P: Curve>(
+fn add_products<P: Group>(
     sum: &mut Sum<P>,
     pieces: Pieces<'_, Affine<P>>,
     mut scalars: &[Scalar],

@@ -1,4 +1,4 @@
-//! A proof as separate jobs, for threads that share no memory, such as web workers.
+//! A proof over BN254 as separate jobs, for threads that share no memory, such as web workers.
 //!
 //! The caller cuts the sections of a `.zkey` into pieces, and moves bytes between the jobs. No job
 //! needs the whole key, so the key can be larger than the memory of WebAssembly.
@@ -17,9 +17,9 @@ use ark_bn254::Fr;
 use ark_ec::CurveGroup;
 use ark_ec::short_weierstrass::{Affine, Projective};
 use ark_ff::Zero;
-use bn254::Curve;
-use bn254::curve::{NUMBER_BYTES, Point, read_plain};
-use bn254::msm::msm;
+use curves::encoding::{Point, SCALAR_BYTES, read_plain};
+use curves::msm::msm;
+use curves::{Bn254, Group, ScalarField};
 use ptau::binary::{Cursor, FormatError, List};
 use ptau::ceremony::secret;
 use ptau::elements::read_point_list;
@@ -52,11 +52,17 @@ pub struct Sums<'a> {
 /// of its public inputs.
 pub fn quotient(key: &KeySummary, coefficients: &[u8], wires: &[u8]) -> Result<Vec<u8>, ReadError> {
     let wires = read_scalars(wires, key.wires() as usize)?;
-    let values = key.multiply(coefficients, &wires)?.quotient();
+    let values = Fr::quotient(key.multiply(coefficients, &wires)?);
 
-    let mut bytes = Vec::with_capacity(values.len() * NUMBER_BYTES);
+    let mut bytes = Vec::with_capacity(values.len() * SCALAR_BYTES);
     for value in values.iter() {
-        bytes.extend(value.to_integer().0.map(u64::to_le_bytes).as_flattened());
+        bytes.extend(
+            value
+                .to_integer::<Fr>()
+                .0
+                .map(u64::to_le_bytes)
+                .as_flattened(),
+        );
     }
     Ok(bytes)
 }
@@ -66,10 +72,7 @@ pub fn quotient(key: &KeySummary, coefficients: &[u8], wires: &[u8]) -> Result<V
 /// # Errors
 ///
 /// A point or a scalar is invalid, or their numbers differ.
-pub fn sum<P: Curve>(points: &[u8], scalars: &[u8]) -> Result<Vec<u8>, FormatError>
-where
-    Affine<P>: Point,
-{
+pub fn sum<P: Group>(points: &[u8], scalars: &[u8]) -> Result<Vec<u8>, FormatError> {
     let points = read_points::<Affine<P>>(points)?;
     let scalars = read_scalars(scalars, points.len())?;
 
@@ -95,7 +98,7 @@ pub fn finish(
     random: &mut dyn CryptoRngCore,
 ) -> Result<Option<Proof>, ProveError> {
     let verifying = &key.header.verifying;
-    let unblinded = Unblinded {
+    let unblinded = Unblinded::<Bn254> {
         a: total(sums.a_g1)? + verifying.alpha_g1,
         b_g1: total(sums.b_g1)? + key.header.beta_g1,
         b_g2: total(sums.b_g2)? + verifying.beta_g2,
@@ -119,10 +122,13 @@ pub fn finish(
 /// # Errors
 ///
 /// There are more or fewer, or one is not below the modulus.
-pub fn read_scalars(bytes: &[u8], count: usize) -> Result<Zeroizing<Vec<Fr>>, FormatError> {
-    let list = List::new(Cursor::new("wtns", bytes, 0), count, NUMBER_BYTES, "values")?;
+pub fn read_scalars<F: ScalarField>(
+    bytes: &[u8],
+    count: usize,
+) -> Result<Zeroizing<Vec<F>>, FormatError> {
+    let list = List::new(Cursor::new("wtns", bytes, 0), count, SCALAR_BYTES, "values")?;
     let scalars = list.read(|cursor| {
-        read_plain(cursor.take(NUMBER_BYTES)?).map_err(|error| cursor.error(error.to_string()))
+        read_plain(cursor.take(SCALAR_BYTES)?).map_err(|error| cursor.error(error.to_string()))
     })?;
     Ok(Zeroizing::new(scalars))
 }
@@ -137,9 +143,6 @@ fn read_points<P: Point>(bytes: &[u8]) -> Result<Vec<P>, FormatError> {
     )?)
 }
 
-fn total<P: Curve>(sums: &[u8]) -> Result<Projective<P>, ReadError>
-where
-    Affine<P>: Point,
-{
+fn total<P: Group>(sums: &[u8]) -> Result<Projective<P>, ReadError> {
     Ok(read_points::<Affine<P>>(sums)?.iter().sum())
 }

@@ -11,14 +11,16 @@
 
 use super::{R1cs, Term, canonical};
 use crate::digest::Digest;
-use bn254::curve::write_plain;
+use curves::encoding::write_plain;
+use curves::{Curve, ScalarField};
 use sha2::{Digest as _, Sha256};
 
 const TAG: &[u8] = b"keyproof circuit 1\n";
 
-impl R1cs {
+impl<E: Curve> R1cs<E> {
     /// Returns the digest of the constraints.
     #[must_use]
+    #[inline(never)]
     pub fn digest(&self) -> Digest {
         let mut hasher = Sha256::new();
         hasher.update(TAG);
@@ -38,7 +40,7 @@ impl R1cs {
     }
 }
 
-fn write_canonical(row: &[Term], out: &mut Vec<u8>) {
+fn write_canonical<F: ScalarField>(row: &[Term<F>], out: &mut Vec<u8>) {
     let row = canonical(row.iter().copied());
     out.extend((row.len() as u64).to_le_bytes());
     for term in row {

@@ -1,21 +1,19 @@
 //! The Lagrange points from which the initial key of a circuit is computed, as points or as
 //! numbers.
 
-use ark_bn254::Fr;
 use ark_ec::short_weierstrass::{Affine, Projective};
 use ark_ec::{AffineRepr, CurveGroup};
 use ark_ff::Zero;
-use rayon::prelude::*;
 use zeroize::{Zeroize, Zeroizing};
 
-use bn254::Curve;
-use bn254::field::Arithmetic;
-use bn254::msm::msm;
-use bn254::multiply::Factor;
+use curves::field::Arithmetic;
+use curves::msm::msm;
+use curves::multiply::Factor;
+use curves::{Group, ScalarField, parallel};
 
 /// The Lagrange points and powers from which an initial key is computed, for a domain of size n.
 #[derive(Zeroize)]
-pub(crate) struct Basis<E1, E2> {
+pub(crate) struct Basis<F: ScalarField, E1, E2> {
     /// The n Lagrange points of tau in G1.
     pub(crate) tau_g1: Vec<E1>,
     /// The n Lagrange points of tau in G2.
@@ -30,7 +28,7 @@ pub(crate) struct Basis<E1, E2> {
     pub(crate) vanishing_g1: Vec<E1>,
     /// The factor for the points L and H of the key: 1, unless the caller knows the secret delta
     /// and divides by it in advance.
-    pub(crate) inverse_delta: Fr,
+    pub(crate) inverse_delta: F,
     pub(crate) alpha_g1: E1,
     pub(crate) beta_g1: E1,
     pub(crate) beta_g2: E2,
@@ -38,10 +36,10 @@ pub(crate) struct Basis<E1, E2> {
 
 /// A point of type `P`, or its discrete logarithm: a value that can be multiplied by coefficients
 /// and summed.
-pub(crate) trait Element<P>: Copy + Send + Sync {
+pub(crate) trait Element<P: AffineRepr>: Copy + Send + Sync {
     /// Returns `count` points. Each is the sum of `coefficient * element` over the terms for its
     /// index.
-    fn sums<I: Iterator<Item = (Fr, Self)>>(
+    fn sums<I: Iterator<Item = (P::ScalarField, Self)>>(
         count: usize,
         terms: impl Fn(usize) -> I + Sync,
     ) -> Vec<P>;
@@ -52,16 +50,16 @@ const MIN_MSM_TERMS: usize = 64;
 /// Number of sums whose products are computed together.
 const SUMS_AT_ONCE: usize = 1 << 11;
 
-impl<C: Curve> Element<Self> for Affine<C> {
-    fn sums<I: Iterator<Item = (Fr, Self)>>(
+impl<C: Group> Element<Self> for Affine<C> {
+    fn sums<I: Iterator<Item = (C::ScalarField, Self)>>(
         count: usize,
         terms: impl Fn(usize) -> I + Sync,
     ) -> Vec<Self> {
-        let some_sums = |indices: Vec<usize>| {
+        let some_sums = |start: usize| {
             // Each sum begins as an MSM of all its terms, or as zero with a number of products.
             let mut pairs = Vec::new();
             let begin = |index| {
-                let (scalars, points): (Vec<Fr>, Vec<Self>) = terms(index).unzip();
+                let (scalars, points): (Vec<C::ScalarField>, Vec<Self>) = terms(index).unzip();
                 if points.len() >= MIN_MSM_TERMS {
                     return (msm(&points, &scalars), 0);
                 }
@@ -73,33 +71,37 @@ impl<C: Curve> Element<Self> for Affine<C> {
                 );
                 (Projective::zero(), scalars.len())
             };
-            let sums = Vec::from_iter(indices.into_iter().map(begin));
+            let sums = Vec::from_iter((start..count).take(SUMS_AT_ONCE).map(begin));
 
             let mut products = C::products(&pairs).into_iter();
             let finish = |(sum, count)| products.by_ref().take(count).fold(sum, |a, b| a + b);
             Projective::normalize_batch(&Vec::from_iter(sums.into_iter().map(finish)))
         };
-        let parts = (0..count).into_par_iter().chunks(SUMS_AT_ONCE);
-        parts.flat_map_iter(some_sums).collect()
+        let starts = (0..count).step_by(SUMS_AT_ONCE);
+        parallel::map(starts, some_sums).concat()
     }
 }
 
 /// A point represented by its discrete logarithm. The logarithm is secret, because tau can be
 /// computed from it.
 #[derive(Clone, Copy, Zeroize)]
-pub(crate) struct DiscreteLog(pub(crate) Fr);
+pub(crate) struct DiscreteLog<F: ScalarField>(pub(crate) F);
 
-impl<C: Curve> Element<Affine<C>> for DiscreteLog {
-    fn sums<I: Iterator<Item = (Fr, Self)>>(
+impl<C: Group> Element<Affine<C>> for DiscreteLog<C::ScalarField> {
+    fn sums<I: Iterator<Item = (C::ScalarField, Self)>>(
         count: usize,
         terms: impl Fn(usize) -> I + Sync,
     ) -> Vec<Affine<C>> {
         let sum = |index| {
             let products = terms(index).map(|(coefficient, Self(log))| coefficient.times(&log));
-            products.fold(Fr::zero(), |sum, product| sum.plus(&product))
+            products.fold(C::ScalarField::zero(), |sum, product| sum.plus(&product))
         };
-        let sums: Zeroizing<Vec<Fr>> =
-            Zeroizing::new((0..count).into_par_iter().map(sum).collect());
+        let mut sums = Zeroizing::new(vec![C::ScalarField::zero(); count]);
+        parallel::map(sums.chunks_mut(SUMS_AT_ONCE).enumerate(), |(part, sums)| {
+            for (index, place) in (part * SUMS_AT_ONCE..).zip(sums) {
+                *place = sum(index);
+            }
+        });
         C::multiples(Affine::generator(), &sums)
     }
 }

@@ -18,7 +18,7 @@
 //! # Sources
 //!
 //! Groth16 ([eprint 2016/260], section 3.2), as a ceremony [BGM17, section 6]. Order, lengths and
-//! the circuit hash are those of snarkjs 0.7.6, byte for byte:
+//! the circuit hash are those of snarkjs, byte for byte:
 //!
 //! - After the circuit's rows, A has one row for the constant 1 and one for each public input, so
 //!   that their polynomials are independent of all others. The domain is the smallest power of two
@@ -46,18 +46,18 @@
 
 use std::iter::once;
 
-use ark_bn254::{Fr, G1Affine, G1Projective, G2Affine};
 use ark_ec::{AffineRepr, CurveGroup};
-use ark_ff::{One, Zero};
+use ark_ff::One;
 use blake2::{Blake2b512, Digest};
+use curves::{Curve, Fr, G1Affine, G1Projective, G2Affine, ScalarField};
 use rayon::prelude::*;
 
 use super::SetupError;
 use super::basis::{Basis, Element};
 use crate::key::{Ceremony, Coefficient, MAX_DOMAIN_LOG2, MatrixName, ProvingKey, VerifyingKey};
 use crate::r1cs::{Matrix, R1cs, Term};
-use bn254::curve::Point;
-use bn254::field::Arithmetic;
+use curves::encoding::Point;
+use curves::field::Arithmetic;
 use ptau::ceremony::absorb;
 use ptau::{List, Ptau};
 
@@ -66,7 +66,7 @@ use ptau::{List, Ptau};
 /// # Errors
 ///
 /// [`SetupError::TooLarge`], [`SetupError::Wires`].
-pub fn domain_log2(r1cs: &R1cs) -> Result<u32, SetupError> {
+pub fn domain_log2<E: Curve>(r1cs: &R1cs<E>) -> Result<u32, SetupError> {
     let public = r1cs.num_public() as usize;
     let terms = [&r1cs.a, &r1cs.b, &r1cs.c]
         .into_iter()
@@ -101,12 +101,16 @@ pub fn hashed_powers(domain: usize) -> usize {
 /// # Errors
 ///
 /// The errors of [`domain_log2`], [`SetupError::PowersTooSmall`], [`SetupError::NotPrepared`].
-pub fn check_powers(r1cs: &R1cs, ptau: &Ptau<'_>) -> Result<u32, SetupError> {
+pub fn check_powers<E: Curve>(r1cs: &R1cs<E>, ptau: &Ptau<'_, E>) -> Result<u32, SetupError> {
     let needed = domain_log2(r1cs)?;
     let found = ptau.power();
     // The size comes first, so that the user does not prepare a file that is too small.
     if found < needed {
-        return Err(SetupError::PowersTooSmall { needed, found });
+        return Err(SetupError::PowersTooSmall {
+            needed,
+            found,
+            curve: E::NAME,
+        });
     }
     if !ptau.is_prepared() {
         return Err(SetupError::NotPrepared);
@@ -121,10 +125,14 @@ pub fn check_powers(r1cs: &R1cs, ptau: &Ptau<'_>) -> Result<u32, SetupError> {
 ///
 /// The errors of [`domain_log2`], [`SetupError::NotPrepared`], [`SetupError::PowersTooSmall`], and
 /// [`SetupError::File`] for a point that is not on its curve.
-pub fn initial_zkey(r1cs: &R1cs, ptau: &Ptau<'_>) -> Result<ProvingKey, SetupError> {
+#[inline(never)]
+pub fn initial_zkey<E: Curve>(
+    r1cs: &R1cs<E>,
+    ptau: &Ptau<'_, E>,
+) -> Result<ProvingKey<E>, SetupError> {
     let log2 = check_powers(r1cs, ptau)?;
     let domain = 1 << log2;
-    let double: Vec<G1Affine> = ptau.lagrange(List::TauG1, log2 + 1)?;
+    let double: Vec<G1Affine<E>> = ptau.lagrange(List::TauG1, log2 + 1)?;
 
     let basis = Basis {
         tau_g1: ptau.lagrange(List::TauG1, log2)?,
@@ -133,7 +141,7 @@ pub fn initial_zkey(r1cs: &R1cs, ptau: &Ptau<'_>) -> Result<ProvingKey, SetupErr
         beta_tau_g1: ptau.lagrange(List::BetaTauG1, log2)?,
         odd_g1: double.into_iter().skip(1).step_by(2).collect(),
         vanishing_g1: vanishing_points(ptau, domain)?,
-        inverse_delta: Fr::one(),
+        inverse_delta: Fr::<E>::one(),
         alpha_g1: ptau.points(List::AlphaTauG1, 0, 1)?[0],
         beta_g1: ptau.points(List::BetaTauG1, 0, 1)?[0],
         beta_g2: ptau.beta_g2()?,
@@ -142,22 +150,25 @@ pub fn initial_zkey(r1cs: &R1cs, ptau: &Ptau<'_>) -> Result<ProvingKey, SetupErr
 }
 
 /// Returns the points `tau^i (tau^domain - 1)` that the circuit hash covers.
-fn vanishing_points(ptau: &Ptau<'_>, domain: usize) -> Result<Vec<G1Affine>, SetupError> {
+fn vanishing_points<E: Curve>(
+    ptau: &Ptau<'_, E>,
+    domain: usize,
+) -> Result<Vec<G1Affine<E>>, SetupError> {
     let hashed = hashed_powers(domain);
     let available = hashed.min(List::TauG1.powers(ptau.power()) - domain);
-    let low: Vec<G1Affine> = ptau.points(List::TauG1, 0, hashed)?;
-    let high: Vec<G1Affine> = ptau.points(List::TauG1, domain, available)?;
+    let low: Vec<G1Affine<E>> = ptau.points(List::TauG1, 0, hashed)?;
+    let high: Vec<G1Affine<E>> = ptau.points(List::TauG1, domain, available)?;
 
     let differences: Vec<_> = high
         .par_iter()
         .zip(&low)
         .map(|(high, low)| *high - low)
         .collect();
-    let mut points = G1Projective::normalize_batch(&differences);
+    let mut points = G1Projective::<E>::normalize_batch(&differences);
 
     // The file can lack the last power. snarkjs then reads beyond the end of the list.
     if let Some(low) = low.get(available) {
-        points.push(super::overread::difference(ptau.power(), *low));
+        points.push(super::overread::difference::<E>(ptau.power(), *low));
     }
     Ok(points)
 }
@@ -172,13 +183,13 @@ fn vanishing_points(ptau: &Ptau<'_>, domain: usize) -> Result<Vec<G1Affine>, Set
 /// # Panics
 ///
 /// If the basis is not for the circuit's domain.
-pub(crate) fn initial_key<E1, E2>(
-    r1cs: &R1cs,
-    basis: &Basis<E1, E2>,
-) -> Result<ProvingKey, SetupError>
+pub(crate) fn initial_key<E: Curve, E1, E2>(
+    r1cs: &R1cs<E>,
+    basis: &Basis<Fr<E>, E1, E2>,
+) -> Result<ProvingKey<E>, SetupError>
 where
-    E1: Element<G1Affine>,
-    E2: Element<G2Affine>,
+    E1: Element<G1Affine<E>>,
+    E2: Element<G2Affine<E>>,
 {
     let domain = 1_usize << domain_log2(r1cs)?;
     assert_eq!(basis.tau_g1.len(), domain, "the basis is for the domain");
@@ -194,9 +205,9 @@ where
     // K_i = beta u_i(tau) + alpha v_i(tau) + w_i(tau), from Setup in Groth16, section 3.2. Only
     // private wires are divided by delta: given K_i / delta for a public wire, a prover could
     // adjust C to make a proof verify for another value of that input.
-    let k_g1: Vec<G1Affine> = E1::sums(wires, |wire| {
+    let k_g1: Vec<G1Affine<E>> = E1::sums(wires, |wire| {
         let factor = if wire < inputs {
-            Fr::one()
+            Fr::<E>::one()
         } else {
             basis.inverse_delta
         };
@@ -207,19 +218,19 @@ where
     });
     let (ic, l_g1) = k_g1.split_at(inputs);
 
-    let single_g1 = |element: E1| points_of::<G1Affine, E1>(&[element])[0];
+    let single_g1 = |element: E1| points_of::<G1Affine<E>, E1>(&[element])[0];
     let mut key = ProvingKey {
         verifying: VerifyingKey {
             alpha_g1: single_g1(basis.alpha_g1),
-            beta_g2: points_of::<G2Affine, E2>(&[basis.beta_g2])[0],
+            beta_g2: points_of::<G2Affine<E>, E2>(&[basis.beta_g2])[0],
             // While gamma = delta, the forgery A = alpha, B = beta, C = -(sum of x_i IC_i) verifies
             // for any public inputs x. Phase 2 contributions make delta secret.
-            gamma_g2: G2Affine::generator(),
-            delta_g2: G2Affine::generator(),
+            gamma_g2: G2Affine::<E>::generator(),
+            delta_g2: G2Affine::<E>::generator(),
             ic: ic.to_vec(),
         },
         beta_g1: single_g1(basis.beta_g1),
-        delta_g1: G1Affine::generator(),
+        delta_g1: G1Affine::<E>::generator(),
         wires: r1cs.wires,
         domain_size: u32::try_from(domain).expect("at most 2^27"),
         coefficients: coefficients(r1cs),
@@ -239,21 +250,21 @@ where
     Ok(key)
 }
 
-fn points_of<P, E: Element<P>>(elements: &[E]) -> Vec<P> {
-    E::sums(elements.len(), |index| once((Fr::one(), elements[index])))
+fn points_of<P: AffineRepr, T: Element<P>>(elements: &[T]) -> Vec<P> {
+    T::sums(elements.len(), |index| once((One::one(), elements[index])))
 }
 
 /// The columns of a matrix: the row and coefficient of each entry.
-struct Columns {
-    entries: Vec<(u32, Fr)>,
+struct Columns<F> {
+    entries: Vec<(u32, F)>,
     /// The column of wire i is `entries[starts[i]..starts[i + 1]]`.
     starts: Vec<usize>,
 }
 
-impl Columns {
+impl<F: ScalarField> Columns<F> {
     /// Sorts the entries of all rows into columns. Within a column, entries stay in the order of
     /// the rows.
-    fn new<'a>(wires: usize, rows: impl Iterator<Item = &'a [Term]> + Clone) -> Self {
+    fn new<'a>(wires: usize, rows: impl Iterator<Item = &'a [Term<F>]> + Clone) -> Self {
         // A counting sort: each column starts after the entries of all earlier columns.
         let mut starts = vec![0; wires + 1];
         for term in rows.clone().flatten() {
@@ -264,7 +275,7 @@ impl Columns {
         }
 
         let mut next = starts.clone();
-        let mut entries = vec![(0, Fr::zero()); starts[wires]];
+        let mut entries = vec![(0, F::zero()); starts[wires]];
         for (index, row) in (0..).zip(rows) {
             for term in row {
                 let slot = &mut next[term.wire as usize];
@@ -280,7 +291,7 @@ impl Columns {
         &'a self,
         wire: usize,
         of_row: &'a [E],
-    ) -> impl Iterator<Item = (Fr, E)> + 'a {
+    ) -> impl Iterator<Item = (F, E)> + 'a {
         self.entries[self.starts[wire]..self.starts[wire + 1]]
             .iter()
             .map(|(row, coefficient)| (*coefficient, of_row[*row as usize]))
@@ -289,12 +300,12 @@ impl Columns {
 
 /// Returns the columns of the matrices A, B and C. A includes the rows that the setup adds for the
 /// constant 1 and the public inputs.
-fn columns(r1cs: &R1cs) -> [Columns; 3] {
+fn columns<E: Curve>(r1cs: &R1cs<E>) -> [Columns<Fr<E>>; 3] {
     let wires = r1cs.wires as usize;
-    let added: Vec<Term> = (0..=r1cs.num_public())
+    let added: Vec<Term<Fr<E>>> = (0..=r1cs.num_public())
         .map(|wire| Term {
             wire,
-            coefficient: Fr::one(),
+            coefficient: Fr::<E>::one(),
         })
         .collect();
     [
@@ -306,7 +317,7 @@ fn columns(r1cs: &R1cs) -> [Columns; 3] {
 
 /// Returns the coefficients of the matrices A and B in the order of a key: row after row, A's terms
 /// before B's, then the rows that the setup adds to A.
-pub(crate) fn coefficients(r1cs: &R1cs) -> Vec<Coefficient> {
+pub(crate) fn coefficients<E: Curve>(r1cs: &R1cs<E>) -> Vec<Coefficient<Fr<E>>> {
     let mut all =
         Vec::with_capacity(r1cs.a.terms() + r1cs.b.terms() + r1cs.num_public() as usize + 1);
     for (constraint, (a, b)) in (0..).zip(r1cs.a.rows().zip(r1cs.b.rows())) {
@@ -325,12 +336,12 @@ pub(crate) fn coefficients(r1cs: &R1cs) -> Vec<Coefficient> {
         matrix: MatrixName::A,
         constraint: rows + wire,
         wire,
-        value: Fr::one(),
+        value: Fr::<E>::one(),
     }));
     all
 }
 
-fn circuit_hash(key: &ProvingKey, vanishing: &[G1Affine]) -> [u8; 64] {
+fn circuit_hash<E: Curve>(key: &ProvingKey<E>, vanishing: &[G1Affine<E>]) -> [u8; 64] {
     let mut hash = Blake2b512::new();
     absorb(&mut hash, &[key.verifying.alpha_g1, key.beta_g1]);
     absorb(&mut hash, &[key.verifying.beta_g2, key.verifying.gamma_g2]);
@@ -371,7 +382,7 @@ mod tests {
     #[test]
     fn evaluation_domain_has_room_for_the_public_input_rows() {
         let system = |constraints: usize, public_inputs: u32| {
-            let mut r1cs = R1cs {
+            let mut r1cs: R1cs = R1cs {
                 wires: public_inputs + 1,
                 public_inputs,
                 ..R1cs::default()
@@ -394,7 +405,7 @@ mod tests {
 
     #[test]
     fn reference_to_a_missing_wire_is_refused() {
-        let mut r1cs = R1cs {
+        let mut r1cs: R1cs = R1cs {
             wires: 2,
             public_inputs: 2,
             ..R1cs::default()
@@ -402,7 +413,7 @@ mod tests {
         assert_eq!(domain_log2(&r1cs), Err(SetupError::Wires));
         r1cs.public_inputs = 1;
         assert_eq!(domain_log2(&r1cs), Ok(1));
-        let coefficient = Fr::one();
+        let coefficient = One::one();
         r1cs.c.push_row([Term {
             wire: 2,
             coefficient,

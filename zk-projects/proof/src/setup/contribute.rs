@@ -28,17 +28,19 @@
 //!
 //! [BGM17]: https://eprint.iacr.org/2017/1050
 
-use ark_bn254::{Fr, G1Affine, G2Affine};
 use ark_ec::CurveGroup;
 use ark_ff::Field;
 use blake2::{Blake2b512, Digest};
+use curves::{Curve, Fr, G1Affine};
 use rand_chacha::rand_core::CryptoRngCore;
 use zeroize::Zeroizing;
 
 use crate::key::{Contribution, ProvingKey};
-use bn254::multiply::{Factor, multiply};
+use curves::encoding::Point;
+use curves::multiply::{Factor, multiply};
 use ptau::ceremony::{
-    CeremonyError, Progress, absorb, beacon_secrets, beacon_source, checked_name, secret,
+    CeremonyError, Progress, absorb, beacon_secrets, beacon_source, check_subgroup, checked_name,
+    secret,
 };
 use ptau::random;
 use ptau::source::Source;
@@ -50,16 +52,17 @@ use ptau::source::Source;
 ///
 /// # Errors
 ///
-/// [`CeremonyError::Name`].
-pub fn contribute(
-    key: &mut ProvingKey,
+/// [`CeremonyError::Name`], [`CeremonyError::Subgroup`].
+#[inline(never)]
+pub fn contribute<E: Curve>(
+    key: &mut ProvingKey<E>,
     name: Option<&str>,
     random: &mut dyn CryptoRngCore,
 ) -> Result<[u8; 64], CeremonyError> {
     let name = checked_name(name)?;
     let secret = secret(random);
-    let g1_s = random::point_g1(random);
-    Ok(apply(key, &secret, g1_s, Source::Person { name }))
+    let g1_s = random::point(random);
+    apply(key, &secret, g1_s, Source::Person { name })
 }
 
 /// Adds a beacon: a public random value, hashed 2^`iterations_log2` times. Returns the
@@ -67,42 +70,54 @@ pub fn contribute(
 ///
 /// # Errors
 ///
-/// [`CeremonyError::Name`], [`CeremonyError::BeaconValue`], [`CeremonyError::BeaconIterations`].
-pub fn beacon(
-    key: &mut ProvingKey,
+/// [`CeremonyError::Name`], [`CeremonyError::BeaconValue`], [`CeremonyError::BeaconIterations`],
+/// [`CeremonyError::Subgroup`].
+#[inline(never)]
+pub fn beacon<E: Curve>(
+    key: &mut ProvingKey<E>,
     name: Option<&str>,
     value: &[u8],
     iterations_log2: u32,
     progress: &dyn Progress,
 ) -> Result<[u8; 64], CeremonyError> {
     let source = beacon_source(name, value, iterations_log2)?;
-    let ([secret], [g1_s]) = beacon_secrets(value, iterations_log2, progress)?;
-    Ok(apply(key, &secret, g1_s, source))
+    let ([secret], [g1_s]) = beacon_secrets::<E, 1>(value, iterations_log2, progress)?;
+    apply(key, &secret, g1_s, source)
 }
 
 /// Returns the hash that a contributor publishes. With it anyone can find the contribution in the
 /// final key.
 #[must_use]
-pub fn contribution_hash(contribution: &Contribution) -> [u8; 64] {
+pub fn contribution_hash<E: Curve>(contribution: &Contribution<E>) -> [u8; 64] {
     let mut hash = Blake2b512::new();
     absorb_contribution(&mut hash, contribution);
     hash.finalize().into()
 }
 
-fn apply(key: &mut ProvingKey, secret: &Fr, g1_s: G1Affine, source: Source) -> [u8; 64] {
+fn apply<E: Curve>(
+    key: &mut ProvingKey<E>,
+    secret: &Fr<E>,
+    g1_s: G1Affine<E>,
+    source: Source,
+) -> Result<[u8; 64], CeremonyError> {
+    for points in [&key.l_g1[..], &key.h_g1, &[key.delta_g1]] {
+        check_subgroup(points)?;
+    }
+    check_subgroup(&[key.verifying.delta_g2])?;
+
     let inverse = Zeroizing::new(secret.inverse().expect("the secret is not zero"));
-    let inverse = Zeroizing::new(Factor::new::<ark_bn254::g1::Config>(*inverse));
+    let inverse = Zeroizing::new(Factor::new::<E::Group1>(*inverse));
     key.l_g1 = multiply(&key.l_g1, |_| *inverse);
     key.h_g1 = multiply(&key.h_g1, |_| *inverse);
-    record(key, secret, g1_s, source)
+    Ok(record(key, secret, g1_s, source))
 }
 
 /// Multiplies delta by `secret` and records the contribution. The caller divides the points L and H
 /// by `secret`.
-pub(super) fn record(
-    key: &mut ProvingKey,
-    secret: &Fr,
-    g1_s: G1Affine,
+pub(super) fn record<E: Curve>(
+    key: &mut ProvingKey<E>,
+    secret: &Fr<E>,
+    g1_s: G1Affine<E>,
     source: Source,
 ) -> [u8; 64] {
     // The proof of knowledge of BGM17: (s, s x) in G1 and (p, p x) in G2. p is hashed to the curve,
@@ -114,7 +129,7 @@ pub(super) fn record(
         transcript.absorb(contribution);
     }
     let transcript = transcript.for_next(g1_s, g1_sx);
-    let g2_sp = random::hash_to_g2(&transcript);
+    let g2_sp = random::hash_to_g2::<E>(&transcript);
 
     // delta becomes the product of all contributors' secrets, so it stays unknown if just one of
     // them is deleted. Dividing L and H by the same secret leaves e(C, delta) unchanged.
@@ -144,27 +159,27 @@ impl Transcript {
     }
 
     /// Adds a contribution to the hash.
-    pub(crate) fn absorb(&mut self, contribution: &Contribution) {
+    pub(crate) fn absorb<E: Curve>(&mut self, contribution: &Contribution<E>) {
         absorb_contribution(&mut self.0, contribution);
     }
 
     /// Returns the transcript hash for the next contribution, whose proof of knowledge has the
     /// points `g1_s` and `g1_sx`.
-    pub(crate) fn for_next(&self, g1_s: G1Affine, g1_sx: G1Affine) -> [u8; 64] {
+    pub(crate) fn for_next<P: Point>(&self, g1_s: P, g1_sx: P) -> [u8; 64] {
         let mut hash = self.0.clone();
         absorb(&mut hash, &[g1_s, g1_sx]);
         hash.finalize().into()
     }
 }
 
-fn absorb_contribution(hash: &mut Blake2b512, contribution: &Contribution) {
-    let g1: [G1Affine; 3] = [
+fn absorb_contribution<E: Curve>(hash: &mut Blake2b512, contribution: &Contribution<E>) {
+    let g1: [G1Affine<E>; 3] = [
         contribution.delta_after,
         contribution.g1_s,
         contribution.g1_sx,
     ];
     absorb(hash, &g1);
-    absorb::<G2Affine>(hash, &[contribution.g2_spx]);
+    absorb(hash, &[contribution.g2_spx]);
     hash.update(contribution.transcript);
 }
 
@@ -172,6 +187,7 @@ fn absorb_contribution(hash: &mut Blake2b512, contribution: &Contribution) {
 mod tests {
     use std::collections::BTreeSet;
 
+    use ark_bn254::{G1Affine, G2Affine};
     use ark_ec::AffineRepr;
     use ark_std::rand::SeedableRng;
     use rand_chacha::ChaCha20Rng;
@@ -182,7 +198,7 @@ mod tests {
     /// `docs/internals/bug-classes.md`).
     #[test]
     fn contribution_hash_depends_on_the_whole_transcript() {
-        let [one, two] = [1, 2].map(|seed| random::point_g1(&mut ChaCha20Rng::seed_from_u64(seed)));
+        let [one, two] = [1, 2].map(|seed| random::point(&mut ChaCha20Rng::seed_from_u64(seed)));
         let record = Contribution {
             delta_after: one,
             g1_s: one,

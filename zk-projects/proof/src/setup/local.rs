@@ -11,8 +11,9 @@
 //! The person who runs this can keep the secrets and forge proofs. The manifest of such a key
 //! therefore says that it is insecure.
 
-use ark_bn254::Fr;
-use ark_ff::{FftField, Field, One, batch_inversion};
+use ark_ff::batch_inversion;
+use curves::fft::root_of_unity;
+use curves::{Curve, Fr, ScalarField};
 use rand_chacha::rand_core::CryptoRngCore;
 use zeroize::Zeroizing;
 
@@ -22,7 +23,7 @@ use super::{SetupError, contribute};
 use crate::key::ProvingKey;
 use crate::r1cs::R1cs;
 use ptau::ceremony::secret;
-use ptau::random::point_g1;
+use ptau::random::point;
 use ptau::source::Source;
 
 /// The name of the only contribution to a key of the local setup.
@@ -34,19 +35,20 @@ pub const CONTRIBUTOR: &str = "local setup";
 /// # Errors
 ///
 /// [`SetupError::TooLarge`], [`SetupError::Wires`].
-pub fn insecure_setup(
-    r1cs: &R1cs,
+#[inline(never)]
+pub fn insecure_setup<E: Curve>(
+    r1cs: &R1cs<E>,
     random: &mut dyn CryptoRngCore,
-) -> Result<ProvingKey, SetupError> {
+) -> Result<ProvingKey<E>, SetupError> {
     let domain = 1 << domain_log2(r1cs)?;
     // The toxic waste: with gamma = 1, this is the simulation trapdoor of Groth16, section 3.2. The
     // paper's Sim uses it to prove any statement without a witness.
-    let [tau, alpha, beta, delta] = [(); 4].map(|()| secret(random));
-    let basis = Zeroizing::new(basis(domain, &tau, &alpha, &beta, &delta));
+    let [tau, alpha, beta, delta] = [(); 4].map(|()| secret::<Fr<E>>(random));
+    let basis = Zeroizing::new(basis::<Fr<E>>(domain, &tau, &alpha, &beta, &delta));
     let mut key = initial_key(r1cs, &basis)?;
 
     let name = Some(CONTRIBUTOR.to_owned());
-    contribute::record(&mut key, &delta, point_g1(random), Source::Person { name });
+    contribute::record(&mut key, &delta, point(random), Source::Person { name });
     Ok(key)
 }
 
@@ -55,7 +57,7 @@ pub fn insecure_setup(
 /// This is true for a key of a local setup, also after more contributions: they change delta, but
 /// not tau, alpha and beta. It is also true if all contributions are beacons.
 #[must_use]
-pub fn is_insecure(key: &ProvingKey) -> bool {
+pub fn is_insecure<E: Curve>(key: &ProvingKey<E>) -> bool {
     let is_local = |source: &Source| match source {
         Source::Person { name } => name.as_deref() == Some(CONTRIBUTOR),
         Source::Beacon { .. } => false,
@@ -68,16 +70,16 @@ pub fn is_insecure(key: &ProvingKey) -> bool {
     sources.clone().any(is_local) || sources.all(Source::is_beacon)
 }
 
-fn basis(
+fn basis<F: ScalarField>(
     domain: usize,
-    tau: &Fr,
-    alpha: &Fr,
-    beta: &Fr,
-    delta: &Fr,
-) -> Basis<DiscreteLog, DiscreteLog> {
+    tau: &F,
+    alpha: &F,
+    beta: &F,
+    delta: &F,
+) -> Basis<F, DiscreteLog<F>, DiscreteLog<F>> {
     let tau_lagrange = lagrange(domain, tau);
     let double = lagrange(2 * domain, tau);
-    let times = |factor: &Fr, values: &[Fr]| {
+    let times = |factor: &F, values: &[F]| {
         values
             .iter()
             .map(|value| DiscreteLog(*value * factor))
@@ -85,8 +87,8 @@ fn basis(
     };
 
     Basis {
-        tau_g1: times(&Fr::one(), &tau_lagrange),
-        tau_g2: times(&Fr::one(), &tau_lagrange),
+        tau_g1: times(&F::one(), &tau_lagrange),
+        tau_g2: times(&F::one(), &tau_lagrange),
         alpha_tau_g1: times(alpha, &tau_lagrange),
         beta_tau_g1: times(beta, &tau_lagrange),
         odd_g1: double
@@ -97,7 +99,7 @@ fn basis(
             .map(DiscreteLog)
             .collect(),
         vanishing_g1: Vec::new(),
-        inverse_delta: Fr::one() / delta,
+        inverse_delta: F::one() / delta,
         alpha_g1: DiscreteLog(*alpha),
         beta_g1: DiscreteLog(*beta),
         beta_g2: DiscreteLog(*beta),
@@ -111,11 +113,11 @@ fn basis(
 ///
 /// If there are no such roots, which [`domain_log2`] excludes, or if tau is one of them, which has
 /// a probability of 2^-226.
-fn lagrange(size: usize, tau: &Fr) -> Zeroizing<Vec<Fr>> {
-    let root = Fr::get_root_of_unity(size as u64).expect("the domain's size was checked");
-    let roots = std::iter::successors(Some(Fr::one()), |power| Some(*power * root));
-    let vanishing = Zeroizing::new(tau.pow([size as u64]) - Fr::one());
-    let factor = Zeroizing::new(*vanishing / Fr::from(size as u64));
+fn lagrange<F: ScalarField>(size: usize, tau: &F) -> Zeroizing<Vec<F>> {
+    let root = root_of_unity::<F>(size);
+    let roots = std::iter::successors(Some(F::one()), |power| Some(*power * root));
+    let vanishing = Zeroizing::new(tau.pow([size as u64]) - F::one());
+    let factor = Zeroizing::new(*vanishing / F::from(size as u64));
 
     let mut values = Zeroizing::new(Vec::with_capacity(size));
     values.extend(roots.clone().take(size).map(|root| *tau - root));
@@ -128,11 +130,11 @@ fn lagrange(size: usize, tau: &Fr) -> Zeroizing<Vec<Fr>> {
 
 #[cfg(test)]
 mod tests {
-    use ark_bn254::{Bn254, G1Affine, G2Affine, g1, g2};
+    use ark_bn254::{Bn254, Fr, G1Affine, G2Affine, g1, g2};
     use ark_ec::AffineRepr;
     use ark_ec::pairing::Pairing;
     use ark_std::rand::SeedableRng;
-    use bn254::curve::{NUMBER_BYTES, write_plain};
+    use curves::encoding::{SCALAR_BYTES, write_plain};
     use ptau::binary::Sections;
     use rand_chacha::ChaCha20Rng;
 
@@ -195,7 +197,7 @@ mod tests {
         for wire in wires {
             write_plain(*wire, &mut scalars);
         }
-        let private = &scalars[2 * NUMBER_BYTES..];
+        let private = &scalars[2 * SCALAR_BYTES..];
         let quotient = split::quotient(&summary, coefficients, &scalars).unwrap();
 
         let in_g1 = |points, scalars| split::sum::<g1::Config>(points, scalars).unwrap();
@@ -213,20 +215,20 @@ mod tests {
     #[test]
     fn setup_cannot_mark_the_proof_of_a_chosen_witness() {
         let mut random = ChaCha20Rng::seed_from_u64(4);
-        let [tau, beta, delta] = [(); 3].map(|()| secret(&mut random));
+        let [tau, beta, delta] = [(); 3].map(|()| secret::<Fr>(&mut random));
         let wires = [1, 32, 3, 9].map(Fr::from);
         // Choose alpha so that the proof's point A is infinity before randomness is added. The rows
         // of the matrix A select these wires.
         let rows = [2, 3, 0, 1].map(|wire| wires[wire]);
         let sum: Fr = rows
             .iter()
-            .zip(&*lagrange(4, &tau))
+            .zip(&*lagrange(4, &*tau))
             .map(|(row, at_tau)| row * at_tau)
             .sum();
-        let mut key = initial_key(&cubic(), &basis(4, &tau, &-sum, &beta, &delta)).unwrap();
+        let mut key = initial_key(&cubic(), &basis(4, &*tau, &-sum, &beta, &delta)).unwrap();
         let source = Source::Person { name: None };
-        contribute::record(&mut key, &delta, point_g1(&mut random), source);
-        assert_eq!(bn254::msm::msm(&key.a_g1, &wires), -key.verifying.alpha_g1);
+        contribute::record(&mut key, &delta, point(&mut random), source);
+        assert_eq!(curves::msm::msm(&key.a_g1, &wires), -key.verifying.alpha_g1);
 
         assert_eq!(prove_in_jobs(&key, &wires, false), None);
         assert!(!prove_in_jobs(&key, &wires, true).unwrap().a.is_zero());

@@ -19,7 +19,7 @@
 //!
 //! # What it guarantees
 //!
-//! The files have the format of snarkjs 0.7.6: the initial key is the same byte for byte, snarkjs
+//! The files have the format of snarkjs: the initial key is the same byte for byte, snarkjs
 //! accepts the files that are created here, and this crate accepts those of snarkjs.
 //!
 //! # Limits
@@ -64,13 +64,16 @@ pub enum SetupError {
     NotPrepared,
     /// There are fewer powers of tau than the circuit needs.
     #[error(
-        "the circuit needs powers of tau of size 2^{needed}, but the file has only 2^{found}: use a larger file, or begin one with `zk-prove powersoftau new bn128 {needed} FILE`"
+        "the circuit needs powers of tau of size 2^{needed}, but the file has only 2^{found}: use a larger file, or begin one with `zk-prove powersoftau new {} {needed} FILE`",
+        curve.in_snarkjs()
     )]
     PowersTooSmall {
         /// log2 of the size that the circuit needs.
         needed: u32,
         /// log2 of the size of the powers-of-tau file.
         found: u32,
+        /// The curve of both.
+        curve: curves::CurveName,
     },
     /// The powers-of-tau file has an invalid point.
     #[error(transparent)]

@@ -23,17 +23,17 @@
 //! [hash](super::contribute::contribution_hash). Names, and whether a contribution is called a
 //! beacon, are not part of any transcript.
 
-use ark_bn254::{Fr, G1Affine, G2Affine};
 use ark_ec::{AffineRepr, CurveGroup};
-use ark_poly::{EvaluationDomain, Radix2EvaluationDomain};
+use curves::{Curve, Fr, G1Affine, G2Affine, ScalarField};
 use rand_chacha::rand_core::CryptoRngCore;
 
 use super::contribute::Transcript;
 use super::{SetupError, circuit};
-use crate::key::{Contribution, ProvingKey};
+use crate::key::{Contribution, KeyError, ProvingKey};
 use crate::r1cs::R1cs;
-use bn254::curve::Point;
-use bn254::msm::msm;
+use curves::encoding::Point;
+use curves::fft::evaluate;
+use curves::msm::msm;
 use ptau::ceremony::{CeremonyError, Progress, beacon_secrets};
 use ptau::powers::{InvalidPowers, check_secrets};
 use ptau::ratio::{same_ratio, weights};
@@ -61,6 +61,9 @@ pub enum InvalidKey {
     /// name of the first part that differs.
     #[error("{0} does not match the circuit and the powers of tau")]
     Differs(&'static str),
+    /// A point of a long list is not in the subgroup.
+    #[error(transparent)]
+    Point(KeyError),
     /// A contribution is invalid.
     #[error("contribution {number}: {problem}")]
     Contribution {
@@ -87,8 +90,8 @@ pub enum Problem {
     /// An earlier contribution or this contribution's random point was changed afterwards.
     #[error("the contribution's transcript does not match the earlier contributions")]
     Transcript,
-    /// A point of G2 is on the curve, but not in the subgroup of prime order.
-    #[error("the contribution's point of G2 is not in the subgroup of prime order")]
+    /// A point is on the curve, but not in the subgroup of prime order.
+    #[error("a point of the contribution is not in the subgroup of prime order")]
     Subgroup,
     /// The contributor did not prove knowledge of the secret.
     #[error("the contributor's proof of knowledge of the secret is invalid")]
@@ -114,10 +117,11 @@ pub enum Problem {
 /// # Errors
 ///
 /// The first error that is found.
-pub fn verify(
-    key: &ProvingKey,
-    r1cs: &R1cs,
-    ptau: &Ptau<'_>,
+#[inline(never)]
+pub fn verify<E: Curve>(
+    key: &ProvingKey<E>,
+    r1cs: &R1cs<E>,
+    ptau: &Ptau<'_, E>,
     random: &mut dyn CryptoRngCore,
     progress: &dyn Progress,
 ) -> Result<(), InvalidKey> {
@@ -136,9 +140,9 @@ pub fn verify(
     // The records cover only delta in G1, but proofs are verified against delta in G2. Without this
     // check, the last contributor could put a value that they know there, and forge proofs.
     let delta_g2 = key.verifying.delta_g2;
-    let one_g1 = G1Affine::generator();
-    let one_g2 = G2Affine::generator();
-    if !delta_g2.in_subgroup() || !same_ratio((one_g1, delta_g1), (one_g2, delta_g2)) {
+    let one_g1 = G1Affine::<E>::generator();
+    let one_g2 = G2Affine::<E>::generator();
+    if !delta_g2.in_subgroup() || !same_ratio::<E>((one_g1, delta_g1), (one_g2, delta_g2)) {
         return Err(InvalidKey::DeltaG2);
     }
 
@@ -151,6 +155,7 @@ pub fn verify(
     if let Some(part) = first_difference(key, &initial) {
         return Err(InvalidKey::Differs(part));
     }
+    key.check_subgroup().map_err(InvalidKey::Point)?;
     progress.report(step, 2, 3);
 
     // L and H change with delta, so they are compared by a pairing: e(L_i, delta) must equal
@@ -162,7 +167,7 @@ pub fn verify(
         ("L", &key.l_g1, &initial.l_g1, l_weights),
         ("H", &key.h_g1, &initial.h_g1, h_weights),
     ] {
-        if !is_divided_by_delta(points, initial_points, delta_g2, &weights) {
+        if !is_divided_by_delta::<E>(points, initial_points, delta_g2, &weights) {
             return Err(InvalidKey::NotOverDelta(part));
         }
     }
@@ -177,10 +182,13 @@ pub fn verify(
 }
 
 /// Checks every contribution against those before it, and returns delta after the last one.
-fn verify_contributions(key: &ProvingKey, progress: &dyn Progress) -> Result<G1Affine, InvalidKey> {
+fn verify_contributions<E: Curve>(
+    key: &ProvingKey<E>,
+    progress: &dyn Progress,
+) -> Result<G1Affine<E>, InvalidKey> {
     let count = key.ceremony.contributions.len() as u64;
     let mut transcript = Transcript::new(&key.ceremony.circuit_hash);
-    let mut delta = G1Affine::generator();
+    let mut delta = G1Affine::<E>::generator();
 
     for (number, contribution) in (1..).zip(&key.ceremony.contributions) {
         verify_contribution(&transcript, delta, contribution, progress)
@@ -192,10 +200,10 @@ fn verify_contributions(key: &ProvingKey, progress: &dyn Progress) -> Result<G1A
     Ok(delta)
 }
 
-fn verify_contribution(
+fn verify_contribution<E: Curve>(
     before: &Transcript,
-    delta_before: G1Affine,
-    contribution: &Contribution,
+    delta_before: G1Affine<E>,
+    contribution: &Contribution<E>,
     progress: &dyn Progress,
 ) -> Result<(), Problem> {
     let Contribution { g1_s, g1_sx, .. } = *contribution;
@@ -203,21 +211,23 @@ fn verify_contribution(
     if contribution.transcript != before.for_next(g1_s, g1_sx) {
         return Err(Problem::Transcript);
     }
-    if !contribution.g2_spx.in_subgroup() {
+    // A pairing would not notice a part of small order in G1.
+    let in_g1 = [g1_s, g1_sx, contribution.delta_after];
+    if !in_g1.iter().all(Point::in_subgroup) || !contribution.g2_spx.in_subgroup() {
         return Err(Problem::Subgroup);
     }
 
     // The proof of knowledge, e(s, p x) = e(s x, p): both pairs have the secret x as their ratio.
     let ratio_g2 = (
-        random::hash_to_g2(&contribution.transcript),
+        random::hash_to_g2::<E>(&contribution.transcript),
         contribution.g2_spx,
     );
-    if !same_ratio((g1_s, g1_sx), ratio_g2) {
+    if !same_ratio::<E>((g1_s, g1_sx), ratio_g2) {
         return Err(Problem::Proof);
     }
     // The new delta must be x times the previous one. Otherwise a contributor could discard all
     // earlier contributions, and set delta to a value that they know.
-    if !same_ratio((delta_before, contribution.delta_after), ratio_g2) {
+    if !same_ratio::<E>((delta_before, contribution.delta_after), ratio_g2) {
         return Err(Problem::Delta);
     }
 
@@ -227,7 +237,7 @@ fn verify_contribution(
         ..
     } = &contribution.source
     {
-        let ([secret], [point]) = beacon_secrets(value, *iterations_log2, progress)?;
+        let ([secret], [point]) = beacon_secrets::<E, 1>(value, *iterations_log2, progress)?;
         if g1_s != point || g1_sx != point * *secret {
             return Err(Problem::Beacon);
         }
@@ -237,10 +247,13 @@ fn verify_contribution(
 
 /// Compares the parts of a key that contributions never change with those of the initial key.
 /// Returns the name of the first part that differs.
-fn first_difference(key: &ProvingKey, initial: &ProvingKey) -> Option<&'static str> {
+fn first_difference<E: Curve>(
+    key: &ProvingKey<E>,
+    initial: &ProvingKey<E>,
+) -> Option<&'static str> {
     let verifying = &key.verifying;
     let expected = &initial.verifying;
-    let sizes = |key: &ProvingKey| {
+    let sizes = |key: &ProvingKey<E>| {
         let lengths = [key.verifying.ic.len(), key.l_g1.len(), key.h_g1.len()];
         (key.wires, key.domain_size, lengths)
     };
@@ -274,20 +287,18 @@ fn first_difference(key: &ProvingKey, initial: &ProvingKey) -> Option<&'static s
 /// The prover's quotient has this degree, so no proof uses another combination of the points H.
 /// Bellman's format omits the term of degree n - 1, so arbitrary weights would reject a valid key
 /// from `snarkjs zkey import bellman`.
-fn quotient_weights(domain_size: usize, random: &mut dyn CryptoRngCore) -> Vec<Fr> {
+fn quotient_weights<F: ScalarField>(domain_size: usize, random: &mut dyn CryptoRngCore) -> Vec<F> {
     // The prover's coset would only scale each coefficient, which is random anyway.
-    let domain = Radix2EvaluationDomain::<Fr>::new(domain_size);
-    let domain = domain.expect("the initial key has a domain of this size");
-    domain.fft(&weights(domain_size - 1, random))
+    evaluate(&weights(domain_size - 1, random), domain_size)
 }
 
 /// Returns whether `points * delta == initial_points` holds for a linear combination. The weights
 /// must be unpredictable: with known weights, errors in two points could be chosen to cancel.
-fn is_divided_by_delta(
-    points: &[G1Affine],
-    initial_points: &[G1Affine],
-    delta_g2: G2Affine,
-    weights: &[Fr],
+fn is_divided_by_delta<E: Curve>(
+    points: &[G1Affine<E>],
+    initial_points: &[G1Affine<E>],
+    delta_g2: G2Affine<E>,
+    weights: &[Fr<E>],
 ) -> bool {
     let sum = |points| msm(points, weights).into_affine();
     let divided = sum(points);
@@ -297,5 +308,5 @@ fn is_divided_by_delta(
     if undivided.is_zero() {
         return divided.is_zero();
     }
-    same_ratio((divided, undivided), (G2Affine::generator(), delta_g2))
+    same_ratio::<E>((divided, undivided), (G2Affine::<E>::generator(), delta_g2))
 }

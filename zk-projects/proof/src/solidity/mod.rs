@@ -5,8 +5,8 @@
 //! [`export`] writes a contract with the key as a constant and a function `verifyUnpacked(proof,
 //! ...)` that takes the public inputs by name. [`Abi`] lists the other interfaces. The contract's
 //! design is our own, from the specifications of the precompiles: [EIP-196] (addition and
-//! multiplication in G1), [EIP-197] (pairing), [EIP-1108] (their gas). [`calldata`] writes a call
-//! of the contract.
+//! multiplication in G1), [EIP-197] (pairing), [EIP-1108] (their gas). On BLS12-381 it uses those
+//! of [EIP-2537]. [`calldata`] writes a call of the contract.
 //!
 //! # What it guarantees
 //!
@@ -19,14 +19,15 @@
 //! - returns no value: it reverts unless the proof is valid, so that a caller cannot forget to
 //!   check the result. [`Abi::Snarkjs`] returns a `bool` instead, for existing callers.
 //!
-//! The precompiles check that coordinates are below q and points on the curve and, in G2, in the
-//! subgroup. A key with gamma = delta or with a point at infinity is not exported, because anyone
+//! The precompiles check that coordinates are below q and points on the curve and in the
+//! subgroup. If they refuse a point, they consume all gas that they were given. So on BLS12-381,
+//! where anyone can send a point of small order, the pairing gets only twice its price. A key with gamma = delta or with a point at infinity is not exported, because anyone
 //! could forge proofs for it.
 //!
 //! # Limits
 //!
 //! Each public input adds at least 64 bytes of code, so Ethereum's limit of 24,576 bytes allows
-//! about 330 inputs.
+//! about 330 inputs. On BLS12-381, an input adds 128 bytes, and about 170 fit.
 //!
 //! This module cannot find out how a key was created. If the key is marked as an insecure
 //! development key, the contract says so ([`Origin`]). Anyone can turn a proof into another proof
@@ -43,28 +44,32 @@
 //!                                                                     so that a new key's verifier needs no compiler
 //! ```
 //!
-//! Points are in the uncompressed form of [`curve`](bn254::curve), which is EIP-197's: in G2 the
-//! imaginary part comes first, infinity is zeros.
+//! On BN254, points are in the uncompressed form of [`curves::encoding`], which is EIP-197's: in G2
+//! the imaginary part comes first, infinity is zeros. On BLS12-381, each number fills two words,
+//! the real part comes first, and the key has [another order](words).
 //!
 //! [EIP-196]: https://eips.ethereum.org/EIPS/eip-196
 //! [EIP-197]: https://eips.ethereum.org/EIPS/eip-197
 //! [EIP-1108]: https://eips.ethereum.org/EIPS/eip-1108
+//! [EIP-2537]: https://eips.ethereum.org/EIPS/eip-2537
 
 mod source;
 
-use ark_bn254::{Fq, Fq2, Fr, G1Affine, G2Affine};
-use ark_ff::{BigInteger, PrimeField};
+use ark_bn254::{Fq, Fq2, G1Affine, G2Affine};
+use ark_ec::short_weierstrass::Affine;
+use ark_ff::{BigInteger, Field, PrimeField};
+use curves::{Curve, CurveName, Fr, Group, ScalarField};
 use gadgets::encoding::read_element;
 use sha3::{Digest, Keccak256};
 
 use crate::key::{KeyError, Origin, VerifyingKey};
 use crate::verify::Proof;
-use bn254::curve::Point;
+use curves::encoding::Point;
 
 /// 32 bytes, big-endian: a word of the EVM.
 pub type Word = [u8; 32];
 
-/// Number of words of a key without public inputs: alpha, beta, gamma, delta and the point of the
+/// Number of words of a key on BN254 without public inputs: alpha, beta, gamma, delta and the point of the
 /// constant 1.
 const FIXED_WORDS: usize = 16;
 
@@ -101,6 +106,22 @@ pub enum Abi {
     Snarkjs,
 }
 
+impl Abi {
+    /// Returns the number of words for `inputs` public inputs. On BLS12-381, snarkjs passes a zero
+    /// instead of an empty list.
+    fn count_inputs(self, curve: CurveName, inputs: usize) -> usize {
+        match (self, curve) {
+            (Self::Snarkjs, CurveName::Bls12_381) => inputs.max(1),
+            _ => inputs,
+        }
+    }
+
+    /// Returns true if this many words of inputs are one array, and not an argument each.
+    fn has_array(self, words: usize) -> bool {
+        words > MAX_NAMED || (self == Self::Snarkjs && words > 0)
+    }
+}
+
 /// Reasons why a verifier contract cannot be exported.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ExportError {
@@ -123,22 +144,58 @@ pub enum ExportError {
 /// Returns a key as 32-byte words, in the order in which its verifier contract contains them. The
 /// last word says how the key was created.
 ///
+/// On BLS12-381 the order is -delta, IC0, -gamma, alpha, -beta, IC1, ..., so that the proof and the
+/// start of the key are the input of the pairing check.
+///
 /// # Errors
 ///
 /// [`ExportError::Key`].
-pub fn words(key: &VerifyingKey, origin: Origin) -> Result<Vec<Word>, ExportError> {
+#[inline(never)]
+pub fn words<E: Curve>(key: &VerifyingKey<E>, origin: Origin) -> Result<Vec<Word>, ExportError> {
     key.check()?;
 
+    let mut words = Vec::new();
+    let out = &mut words;
+    match E::NAME {
+        CurveName::Bn254 => {
+            push_point(key.alpha_g1, out);
+            for point in [key.beta_g2, key.gamma_g2, key.delta_g2] {
+                push_point(point, out);
+            }
+            push_point(key.ic[0], out);
+        }
+        CurveName::Bls12_381 => {
+            push_point(-key.delta_g2, out);
+            push_point(key.ic[0], out);
+            push_point(-key.gamma_g2, out);
+            push_point(key.alpha_g1, out);
+            push_point(-key.beta_g2, out);
+        }
+    }
+    for point in &key.ic[1..] {
+        push_point(*point, out);
+    }
+    words.push(origin_word(origin));
+    Ok(words)
+}
+
+/// Appends a point as the precompiles of its curve take it.
+fn push_point<P: Group>(point: Affine<P>, out: &mut Vec<Word>) {
     let mut bytes = Vec::new();
-    key.alpha_g1.write_uncompressed(&mut bytes);
-    for point in [key.beta_g2, key.gamma_g2, key.delta_g2] {
-        point.write_uncompressed(&mut bytes);
+    match P::ScalarField::CURVE {
+        CurveName::Bn254 => point.write_uncompressed(&mut bytes),
+        CurveName::Bls12_381 => {
+            let coordinates = [point.x, point.y];
+            for number in coordinates
+                .iter()
+                .flat_map(Field::to_base_prime_field_elements)
+            {
+                bytes.extend([0; 16]);
+                bytes.extend(number.into_bigint().to_bytes_be());
+            }
+        }
     }
-    for point in &key.ic {
-        point.write_uncompressed(&mut bytes);
-    }
-    bytes.extend(origin_word(origin));
-    Ok(to_words(&bytes))
+    out.extend(bytes.as_chunks::<32>().0);
 }
 
 /// Returns the hash of a key that its contract returns from `keyHash()`: Keccak-256 over the key's
@@ -147,7 +204,7 @@ pub fn words(key: &VerifyingKey, origin: Origin) -> Result<Vec<Word>, ExportErro
 /// # Errors
 ///
 /// The errors of [`words`].
-pub fn key_hash(key: &VerifyingKey) -> Result<Word, ExportError> {
+pub fn key_hash<E: Curve>(key: &VerifyingKey<E>) -> Result<Word, ExportError> {
     // Any origin will do: its word is the last one, which is not hashed.
     let words = words(key, Origin::Ceremony)?;
     Ok(Keccak256::digest(words[..words.len() - 1].concat()).into())
@@ -159,8 +216,8 @@ pub fn key_hash(key: &VerifyingKey) -> Result<Word, ExportError> {
 /// # Errors
 ///
 /// [`ExportError`].
-pub fn export(
-    key: &VerifyingKey,
+pub fn export<E: Curve>(
+    key: &VerifyingKey<E>,
     origin: Origin,
     contract: &str,
     inputs: &[&str],
@@ -173,9 +230,9 @@ pub fn export(
 /// # Errors
 ///
 /// [`ExportError`].
-pub fn export_as(
+pub fn export_as<E: Curve>(
     abi: Abi,
-    key: &VerifyingKey,
+    key: &VerifyingKey<E>,
     origin: Origin,
     contract: &str,
     inputs: &[&str],
@@ -187,7 +244,7 @@ pub fn export_as(
             inputs: count,
         });
     }
-    source::render(abi, &words(key, origin)?, contract, inputs)
+    source::render(E::NAME, abi, &words(key, origin)?, contract, inputs)
 }
 
 /// Like [`export_as`], for the names of a circuit's signals: `return.path[2]` becomes
@@ -196,9 +253,9 @@ pub fn export_as(
 /// # Errors
 ///
 /// [`ExportError`] for the key, or for the name of the contract.
-pub fn export_for_signals(
+pub fn export_for_signals<E: Curve>(
     abi: Abi,
-    key: &VerifyingKey,
+    key: &VerifyingKey<E>,
     origin: Origin,
     contract: &str,
     signals: &[&str],
@@ -222,7 +279,7 @@ fn numbered_inputs(count: usize) -> Vec<String> {
     (0..count).map(|index| format!("input{index}")).collect()
 }
 
-/// Returns the source that is compiled once for `inputs` public inputs. It contains
+/// Returns the source that is compiled once for `inputs` public inputs on BN254. It contains
 /// [`placeholders`] instead of a key's words.
 ///
 /// # Panics
@@ -233,6 +290,7 @@ pub fn template(inputs: usize) -> String {
     let names = numbered_inputs(inputs);
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     source::render(
+        CurveName::Bn254,
         Abi::Reverting,
         &placeholders(inputs),
         &format!("Verifier{inputs}"),
@@ -254,15 +312,21 @@ pub fn placeholders(inputs: usize) -> Vec<Word> {
         .collect()
 }
 
-/// Returns a proof as the contract takes it: A, B, C, in G2 the imaginary parts first.
+/// Returns a proof as the contract takes it: A, B and C in 8 words, or in 16 on BLS12-381.
+#[must_use]
+pub fn proof_words_for<E: Curve>(proof: &Proof<E>) -> Vec<Word> {
+    let mut words = Vec::new();
+    push_point(proof.a, &mut words);
+    push_point(proof.b, &mut words);
+    push_point(proof.c, &mut words);
+    words
+}
+
+/// Like [`proof_words_for`], for BN254.
 #[must_use]
 pub fn proof_words(proof: &Proof) -> [Word; 8] {
-    let mut bytes = Vec::with_capacity(8 * 32);
-    proof.a.write_uncompressed(&mut bytes);
-    proof.b.write_uncompressed(&mut bytes);
-    proof.c.write_uncompressed(&mut bytes);
-    let words = to_words(&bytes);
-    words.try_into().expect("two, four and two words")
+    let words = proof_words_for(proof);
+    std::array::from_fn(|index| words[index])
 }
 
 /// Reads the 256 bytes of [`proof_words`]. Returns `None` for another length, or if a coordinate is
@@ -279,41 +343,45 @@ pub fn read_proof_words(bytes: &[u8]) -> Option<Proof> {
     })
 }
 
-/// Returns the data of a call of `verifyUnpacked`: the function selector, 8 words for the proof,
+/// Returns the data of a call of `verifyUnpacked`: the function selector, the words of the proof,
 /// and one word for each public input.
 #[must_use]
-pub fn calldata(proof: &Proof, inputs: &[Fr]) -> Vec<u8> {
+pub fn calldata<E: Curve>(proof: &Proof<E>, inputs: &[Fr<E>]) -> Vec<u8> {
     calldata_as(Abi::Reverting, proof, inputs)
 }
 
 /// Returns the data of a call, as [`calldata`] does, for the given interface. Only the selector
 /// differs.
 #[must_use]
-pub fn calldata_as(abi: Abi, proof: &Proof, inputs: &[Fr]) -> Vec<u8> {
-    let mut data = Keccak256::digest(signature(abi, inputs.len()))[..SELECTOR_BYTES].to_vec();
-    data.extend(proof_words(proof).concat());
-    for input in inputs {
-        data.extend(input.into_bigint().to_bytes_be());
-    }
+pub fn calldata_as<E: Curve>(abi: Abi, proof: &Proof<E>, inputs: &[Fr<E>]) -> Vec<u8> {
+    let signature = signature(E::NAME, abi, inputs.len());
+    let mut data = Keccak256::digest(signature)[..SELECTOR_BYTES].to_vec();
+    data.extend(proof_words_for(proof).concat());
+    data.extend(input_words(abi, inputs).concat());
     data
+}
+
+/// Returns the public inputs as the contract takes them.
+#[must_use]
+pub fn input_words<F: ScalarField>(abi: Abi, inputs: &[F]) -> Vec<Word> {
+    let mut words = vec![[0; 32]; abi.count_inputs(F::CURVE, inputs.len())];
+    for (word, input) in words.iter_mut().zip(inputs) {
+        word.copy_from_slice(&input.into_bigint().to_bytes_be());
+    }
+    words
 }
 
 /// Returns the signature of the function that verifies a proof with `inputs` public inputs.
 #[must_use]
-pub fn signature(abi: Abi, inputs: usize) -> String {
-    let snarkjs = "verifyProof(uint256[2],uint256[2][2],uint256[2]";
-    match (abi, inputs) {
-        (Abi::Snarkjs, 0) => format!("{snarkjs})"),
-        (Abi::Snarkjs, count) => format!("{snarkjs},uint256[{count}])"),
-        (Abi::Reverting, count) if count > MAX_NAMED => {
-            format!("verifyUnpacked(uint256[8],uint256[{count}])")
-        }
-        (Abi::Reverting, count) => {
-            format!("verifyUnpacked(uint256[8]{})", ",uint256".repeat(count))
-        }
+pub fn signature(curve: CurveName, abi: Abi, inputs: usize) -> String {
+    let function = match (abi, curve) {
+        (Abi::Snarkjs, CurveName::Bn254) => "verifyProof(uint256[2],uint256[2][2],uint256[2]",
+        (Abi::Snarkjs, CurveName::Bls12_381) => "verifyProof(uint256[4],uint256[8],uint256[4]",
+        (Abi::Reverting, CurveName::Bn254) => "verifyUnpacked(uint256[8]",
+        (Abi::Reverting, CurveName::Bls12_381) => "verifyUnpacked(uint256[16]",
+    };
+    match abi.count_inputs(curve, inputs) {
+        count if abi.has_array(count) => format!("{function},uint256[{count}])"),
+        count => format!("{function}{})", ",uint256".repeat(count)),
     }
-}
-
-fn to_words(bytes: &[u8]) -> Vec<Word> {
-    bytes.as_chunks().0.to_vec()
 }

@@ -1,11 +1,35 @@
 //! Fills `templates/verifier.sol` with a key, and checks the names in it.
 
 use askama::Template;
+use curves::CurveName;
 
-use super::{Abi, ExportError, MAX_NAMED, Word};
+use super::{Abi, ExportError, Word};
 
-/// The first points of a key, with their numbers of words.
-const FIXED_POINTS: [(&str, usize); 4] = [("alpha", 2), ("beta", 4), ("gamma", 4), ("delta", 4)];
+/// Returns the first points of a key with their numbers of words, and that of each further point.
+fn point_lengths(curve: CurveName) -> ([(&'static str, usize); 5], usize) {
+    match curve {
+        CurveName::Bn254 => (
+            [
+                ("alpha", 2),
+                ("beta", 4),
+                ("gamma", 4),
+                ("delta", 4),
+                ("IC0", 2),
+            ],
+            2,
+        ),
+        CurveName::Bls12_381 => (
+            [
+                ("-delta", 8),
+                ("IC0", 4),
+                ("-gamma", 8),
+                ("alpha", 4),
+                ("-beta", 8),
+            ],
+            4,
+        ),
+    }
+}
 
 /// Names that a public input must not have: keywords of Solidity and Yul, and names in the
 /// template.
@@ -24,6 +48,7 @@ int uint ether wei gwei seconds minutes hours days weeks years abi msg log0 log1
 /// Returns the Solidity source of a verifier contract. `words` are the constants in the contract:
 /// the key, and how the key was created.
 pub(super) fn render(
+    curve: CurveName,
     abi: Abi,
     words: &[Word],
     contract: &str,
@@ -38,20 +63,23 @@ pub(super) fn render(
     }
 
     let (setup, key) = words.split_last().expect("the setup's name is a word");
-    let in_array = names.len() > MAX_NAMED || (abi == Abi::Snarkjs && !names.is_empty());
+    let input_words = abi.count_inputs(curve, names.len());
 
-    let fixed = FIXED_POINTS.map(|(name, length)| (name.to_owned(), length));
-    let of_inputs = (0..=names.len()).map(|index| (format!("IC{index}"), 2));
+    let (fixed, input_length) = point_lengths(curve);
+    let fixed = fixed.map(|(name, length)| (name.to_owned(), length));
+    let of_inputs = (1..=names.len()).map(|index| (format!("IC{index}"), input_length));
     let mut key = key.iter().map(hex);
     let points = fixed.into_iter().chain(of_inputs);
     let points = points.map(|(name, length)| (name, key.by_ref().take(length).collect()));
 
     let source = Source {
+        curve,
         contract: contract_name(contract)?,
         reverts: abi == Abi::Reverting,
         points: points.collect(),
         names,
-        in_array,
+        input_words,
+        in_array: abi.has_array(input_words),
         setup: hex(setup),
     };
     Ok(format!("{source}\n"))
@@ -61,11 +89,14 @@ pub(super) fn render(
 #[derive(Template)]
 #[template(path = "verifier.sol", escape = "none")]
 struct Source {
+    curve: CurveName,
     contract: String,
     /// Whether the interface is [`Abi::Reverting`].
     reverts: bool,
     /// The names of the public inputs.
     names: Vec<String>,
+    /// Number of words with which a call passes the inputs.
+    input_words: usize,
     /// Whether the inputs are one array, over which the code loops. Otherwise each input has its
     /// own argument.
     in_array: bool,
@@ -77,6 +108,16 @@ struct Source {
 }
 
 impl Source {
+    fn is_bn254(&self) -> bool {
+        self.curve == CurveName::Bn254
+    }
+
+    /// Returns the number of words of a proof.
+    fn proof_words(&self) -> usize {
+        let (_, point_words) = point_lengths(self.curve);
+        4 * point_words
+    }
+
     /// Returns one condition for all named inputs, so that a valid call needs only one branch.
     fn any_input_too_large(&self) -> Option<String> {
         let conditions = self.names.iter().map(|name| format!("gt({name}, LAST)"));

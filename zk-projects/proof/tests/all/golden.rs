@@ -1,11 +1,12 @@
 //! Files of circom and snarkjs that are read and written again. `tests/golden/README.md` describes
 //! how they were created.
 
-use ark_bn254::Fr;
 use proof::files::{json, r1cs, wtns, zkey};
 use ptau::source::Source;
 
-use crate::common::{CIRCUITS, constraints, golden, key};
+use super::E;
+use super::ceremony::{Fr};
+use super::common::{CIRCUITS, constraints, golden, key};
 
 fn written(write: impl FnOnce(&mut Vec<u8>) -> std::io::Result<()>) -> Vec<u8> {
     let mut out = Vec::new();
@@ -17,7 +18,7 @@ fn written(write: impl FnOnce(&mut Vec<u8>) -> std::io::Result<()>) -> Vec<u8> {
 fn circom_r1cs_files_round_trip_byte_for_byte() {
     for circuit in CIRCUITS {
         let bytes = golden(circuit, "circuit.r1cs");
-        let (system, labels) = r1cs::read(&bytes).unwrap();
+        let (system, labels) = r1cs::read_for::<E>(&bytes).unwrap();
         let again = written(|out| r1cs::write(&system, &labels, out));
         assert_eq!(again, bytes, "{circuit}");
     }
@@ -25,7 +26,7 @@ fn circom_r1cs_files_round_trip_byte_for_byte() {
 
 #[test]
 fn label_count_includes_signals_that_circom_removed() {
-    let (system, labels) = r1cs::read(&golden("ranges", "circuit.r1cs")).unwrap();
+    let (system, labels) = r1cs::read_for::<E>(&golden("ranges", "circuit.r1cs")).unwrap();
     assert_eq!((system.wires, system.constraints()), (22, 20));
     assert_eq!((system.public_outputs, system.public_inputs), (1, 1));
     assert_eq!(system.private_inputs, 2);
@@ -37,12 +38,12 @@ fn label_count_includes_signals_that_circom_removed() {
 fn circom_witnesses_are_valid_and_round_trip_byte_for_byte() {
     for circuit in CIRCUITS {
         let bytes = golden(circuit, "witness.wtns");
-        let wires = wtns::read(&bytes).unwrap();
+        let wires = wtns::read_for::<Fr>(&bytes).unwrap();
         let unsatisfied = constraints(circuit).first_unsatisfied(&wires);
         assert_eq!(unsatisfied, None, "{circuit}");
         assert_eq!(written(|out| wtns::write(&wires, out)), bytes, "{circuit}");
     }
-    let wires = wtns::read(&golden("multiplier", "witness.wtns")).unwrap();
+    let wires = wtns::read_for::<Fr>(&golden("multiplier", "witness.wtns")).unwrap();
     assert_eq!(wires, [1, 33, 3, 11].map(Fr::from));
 }
 
@@ -51,11 +52,9 @@ fn snarkjs_keys_round_trip_byte_for_byte() {
     for circuit in CIRCUITS {
         for file in ["fresh.zkey", "contributed.zkey", "final.zkey"] {
             let bytes = golden(circuit, file);
-            let key = zkey::read(&bytes).unwrap();
+            let key = zkey::read_for::<E>(&bytes).unwrap();
             let again = written(|out| zkey::write(&key, out));
             assert_eq!(again, bytes, "{circuit}/{file}");
-            let verifying = zkey::read_verifying_key(&bytes).unwrap();
-            assert_eq!(verifying, key.verifying, "{circuit}/{file}");
         }
     }
 }
@@ -78,7 +77,7 @@ fn contributions_to_a_key_are_read_with_names_and_kinds() {
             },
         ]
     );
-    let fresh = zkey::read(&golden("ranges", "fresh.zkey")).unwrap();
+    let fresh = zkey::read_for::<E>(&golden("ranges", "fresh.zkey")).unwrap();
     assert_eq!(fresh.ceremony.contributions, []);
 }
 
@@ -87,13 +86,13 @@ fn snarkjs_json_round_trips_byte_for_byte() {
     for circuit in CIRCUITS {
         let text = |file| String::from_utf8(golden(circuit, file)).unwrap();
         let proof = text("proof.json");
-        let again = json::write_proof(&json::read_proof(proof.as_bytes()).unwrap());
+        let again = json::write_proof(&json::read_proof_for::<E>(proof.as_bytes()).unwrap());
         assert_eq!(again, proof, "{circuit}");
         let public = text("public.json");
-        let again = json::write_public(&json::read_public(public.as_bytes()).unwrap());
+        let again = json::write_public(&json::read_public_for::<Fr>(public.as_bytes()).unwrap());
         assert_eq!(again, public, "{circuit}");
         let document = text("verification_key.json");
-        let verifying = json::read_verifying_key(document.as_bytes()).unwrap();
+        let verifying = json::read_verifying_key_for::<E>(document.as_bytes()).unwrap();
         let again = json::write_verifying_key(&verifying).unwrap();
         assert_eq!(again, document, "{circuit}");
         assert_eq!(verifying, key(circuit).verifying, "{circuit}");

@@ -1,19 +1,19 @@
 //! Keys that must not be used. Each test changes a valid key.
 
-use ark_bn254::{Bn254, Fr, G1Affine, G2Affine};
 use ark_ec::pairing::Pairing;
 use ark_ec::{AffineRepr, CurveGroup};
-use bn254::curve::EncodingError;
+use curves::encoding::EncodingError;
 use proof::files::{json, zkey};
 use proof::key::Element::{self, Alpha, Beta, Delta, Gamma};
 use proof::key::KeyError::{self, Identity, KnownSecret, Shape};
-use proof::key::{Coefficient, ProvingKey, ReadError, ShapeError, VerifyingKey};
+use proof::key::{Coefficient, ReadError, ShapeError, VerifyingKey};
 use proof::prove::{ProveError, Prover};
-use proof::verify::{Proof, Verifier};
+use proof::verify::{Verifier};
 
-use crate::ceremony::outside_of_subgroup;
-use crate::common::{golden, key, witness};
-use crate::prove::{bytes_of, prove_from_bytes};
+use super::ceremony::{Fr, G1Affine, G2Affine, g1_has_cofactor, leave_subgroup, outside_of_subgroup};
+use super::E;
+use super::common::{ProvingKey, Proof, golden, key, witness};
+use super::prove::{bytes_of, prove_from_bytes};
 
 /// Checks that the key can neither prove nor verify, and is not exported.
 fn assert_refused(key: &ProvingKey, error: &KeyError) {
@@ -27,7 +27,7 @@ fn assert_refused(key: &ProvingKey, error: &KeyError) {
 
 /// Changes the verification key of a valid proving key, and checks that the result is refused
 /// everywhere.
-fn assert_change_refused(error: &KeyError, change: impl FnOnce(&mut VerifyingKey)) {
+fn assert_change_refused(error: &KeyError, change: impl FnOnce(&mut VerifyingKey<E>)) {
     let mut key = key("ranges");
     change(&mut key.verifying);
     assert_refused(&key, error);
@@ -44,7 +44,7 @@ fn cannot_prove(error: &KeyError, change: impl FnOnce(&mut ProvingKey)) {
 fn assert_cannot_prove(key: &ProvingKey, error: &KeyError) {
     assert_eq!(Prover::new(key.clone()).unwrap_err(), *error);
     let bytes = bytes_of(key);
-    let expected = zkey::read(&bytes).map_or_else(ReadError::Format, |_| error.clone().into());
+    let expected = zkey::read_for::<E>(&bytes).map_or_else(ReadError::Format, |_| error.clone().into());
     let result = prove_from_bytes(&bytes, &witness("ranges"));
     assert_eq!(result, Err(ProveError::Key(expected)));
 }
@@ -53,7 +53,7 @@ fn assert_cannot_prove(key: &ProvingKey, error: &KeyError) {
 /// `docs/internals/bug-classes.md`).
 #[test]
 fn key_without_contribution_allows_forgeries_and_is_refused() {
-    let fresh = zkey::read(&golden("ranges", "fresh.zkey")).unwrap();
+    let fresh = zkey::read_for::<E>(&golden("ranges", "fresh.zkey")).unwrap();
     let key = &fresh.verifying;
     let inputs = [1_u64, 666, 667].map(Fr::from);
     let sum = key
@@ -68,8 +68,8 @@ fn key_without_contribution_allows_forgeries_and_is_refused() {
         b: key.beta_g2,
         c: (-sum).into_affine(),
     };
-    let left = Bn254::pairing(forged.a, forged.b);
-    let right = Bn254::multi_pairing(
+    let left = E::pairing(forged.a, forged.b);
+    let right = E::multi_pairing(
         [key.alpha_g1, sum.into_affine(), forged.c],
         [key.beta_g2, key.gamma_g2, key.delta_g2],
     );
@@ -129,7 +129,7 @@ fn key_with_the_identity_as_an_input_point_is_refused() {
 /// class Z11 in `docs/internals/bug-classes.md`).
 #[test]
 fn prover_refuses_a_key_without_rows_for_its_public_inputs() {
-    let changes: [fn(&mut Vec<Coefficient>); 5] = [
+    let changes: [fn(&mut Vec<Coefficient<Fr>>); 5] = [
         |terms| terms.truncate(terms.len() - 1),
         Vec::clear,
         |terms| terms.last_mut().unwrap().value = Fr::from(2),
@@ -197,8 +197,37 @@ fn key_with_invalid_points_is_refused() {
     assert_change_refused(&outside(Beta), |key| key.beta_g2 = outside_of_subgroup());
     assert_change_refused(&outside(Gamma), |key| key.gamma_g2 = outside_of_subgroup());
     assert_change_refused(&outside(Delta), |key| key.delta_g2 = outside_of_subgroup());
-    let wire = outside(Element::WireInG2(7));
+    let wire = outside(Element::Listed("B in G2", 7));
     cannot_prove(&wire, |key| key.b_g2[7] = outside_of_subgroup());
+}
+
+/// Whether a proof with such a key verifies would tell its creator something about the witness.
+#[test]
+fn key_with_a_part_of_small_order_in_g1_is_refused() {
+    use Element::{Input, Listed};
+    type Point = fn(&mut ProvingKey) -> &mut G1Affine;
+    let points: [(Element, Point); 8] = [
+        (Alpha, |key| &mut key.verifying.alpha_g1),
+        (Input(2), |key| &mut key.verifying.ic[2]),
+        (Beta, |key| &mut key.beta_g1),
+        (Delta, |key| &mut key.delta_g1),
+        (Listed("A", 3), |key| &mut key.a_g1[3]),
+        (Listed("B in G1", 21), |key| &mut key.b_g1[21]),
+        (Listed("L", 0), |key| &mut key.l_g1[0]),
+        (Listed("H", 31), |key| &mut key.h_g1[31]),
+    ];
+    let digest = |key: &ProvingKey| {
+        let bytes = bytes_of(key);
+        zkey::KeyFile::<E>::parse_for(&bytes).unwrap().checks_digest()
+    };
+
+    for (element, point) in points.into_iter().filter(|_| g1_has_cofactor()) {
+        let mut changed = key("ranges");
+        leave_subgroup(point(&mut changed));
+        let error = EncodingError::NotInSubgroup;
+        assert_cannot_prove(&changed, &KeyError::Point { element, error });
+        assert_ne!(digest(&changed), digest(&key("ranges")), "{element}");
+    }
 }
 
 #[test]

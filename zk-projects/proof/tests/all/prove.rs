@@ -1,17 +1,17 @@
 //! Proofs that are created, verified, changed and rerandomised.
 
-use ark_bn254::{Fr, G1Affine, G2Affine};
 use ark_ec::{AffineRepr, CurveGroup};
 use ark_ff::{Field, UniformRand};
-use bn254::curve::EncodingError;
-use bn254::msm::{PIECE, msm};
+use curves::encoding::EncodingError;
+use curves::msm::{PIECE, msm};
 use proof::files::zkey::{self, KeyFile};
-use proof::key::{Element, KeyError, ProvingKey, ReadError};
+use proof::key::{Element, KeyError, ReadError};
 use proof::prove::{ProveError, Prover, prove_from_file};
-use proof::verify::{Proof, Verifier, VerifyError};
+use proof::verify::{Verifier, VerifyError};
 
-use crate::ceremony::{outside_of_subgroup, seeded};
-use crate::common::{CIRCUITS, constraints, golden, key, proof_of_snarkjs, witness};
+use super::ceremony::{Fr, G1Affine, G2Affine, g1_has_cofactor, leave_subgroup, outside_of_subgroup, seeded};
+use super::E;
+use super::common::{ProvingKey, Proof, CIRCUITS, constraints, golden, key, proof_of_snarkjs, witness};
 
 /// Returns the content of a key's file.
 pub(crate) fn bytes_of(key: &ProvingKey) -> Vec<u8> {
@@ -22,7 +22,7 @@ pub(crate) fn bytes_of(key: &ProvingKey) -> Vec<u8> {
 
 /// Creates a proof from the content of a key's file, with all checks.
 pub(crate) fn prove_from_bytes(bytes: &[u8], wires: &[Fr]) -> Result<Proof, ProveError> {
-    let file = KeyFile::parse(bytes).map_err(ReadError::Format)?;
+    let file = KeyFile::<E>::parse_for(bytes).map_err(ReadError::Format)?;
     file.check_subgroup()?;
     prove_from_file(&file, wires, &mut seeded(1))
 }
@@ -62,11 +62,11 @@ fn key_in_a_file_gives_the_same_proof_as_in_memory() {
 #[test]
 fn invalid_point_in_a_later_piece_is_found() {
     let (mut key, wires) = long_key();
-    let digest = |key: &ProvingKey| KeyFile::parse(&bytes_of(key)).unwrap().checks_digest();
+    let digest = |key: &ProvingKey| KeyFile::<E>::parse_for(&bytes_of(key)).unwrap().checks_digest();
     let valid = digest(&key);
     key.b_g2[PIECE + 3] = outside_of_subgroup();
     assert_ne!(digest(&key), valid);
-    let element = Element::WireInG2(PIECE + 3);
+    let element = Element::Listed("B in G2", PIECE + 3);
     let error = EncodingError::NotInSubgroup;
     let expected = ProveError::Key(KeyError::Point { element, error }.into());
     assert_eq!(prove_from_bytes(&bytes_of(&key), &wires), Err(expected));
@@ -81,7 +81,7 @@ fn damaged_key_file_is_refused_with_the_error_of_its_reader() {
     for at in (0..bytes.len()).step_by(37) {
         let mut changed = bytes.clone();
         changed[at] ^= 0x80;
-        if let Err(error) = zkey::read(&changed) {
+        if let Err(error) = zkey::read_for::<E>(&changed) {
             let result = prove_from_bytes(&changed, &wires);
             assert_eq!(result, Err(ProveError::Key(error.into())), "byte {at}");
             refused += 1;
@@ -215,6 +215,14 @@ fn proof_with_invalid_points_is_refused_before_pairing() {
         ..proof
     };
     assert_eq!(verify(shifted), refused("B", EncodingError::NotInSubgroup));
+
+    if g1_has_cofactor() {
+        let [mut with_a, mut with_c] = [proof; 2];
+        leave_subgroup(&mut with_a.a);
+        leave_subgroup(&mut with_c.c);
+        assert_eq!(verify(with_a), refused("A", EncodingError::NotInSubgroup));
+        assert_eq!(verify(with_c), refused("C", EncodingError::NotInSubgroup));
+    }
 }
 
 /// An attacker who has a proof can create other proofs of the same inputs without the witness (bug
@@ -254,7 +262,7 @@ fn each_proof_is_blinded_by_two_fresh_independent_numbers() {
     let mut same_random = seeded(1);
     for _ in 0..2 {
         let proof = prover.prove(&wires, &mut random).unwrap();
-        let [r, s] = [(); 2].map(|()| *ptau::ceremony::secret(&mut same_random));
+        let [r, s] = [(); 2].map(|()| *ptau::ceremony::secret::<Fr>(&mut same_random));
         assert_eq!(proof.a * r, plain_a);
         assert_eq!(proof.b, (plain_b + delta * s) * r);
     }

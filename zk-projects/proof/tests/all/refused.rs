@@ -54,13 +54,13 @@ fn files_for_another_curve_are_refused() {
         .unwrap()
         .to_bytes_le();
     for (file, number, skipped, problem) in [
-        (R1CS, 1, 4, "another curve. Pass `--prime bn128`"),
-        (WTNS, 1, 4, "another curve"),
-        (ZKEY, 2, 4 + 32 + 4, "another curve"),
+        (R1CS, 1, 0, "must be for BN254. Pass `--prime bn128`"),
+        (WTNS, 1, 0, "for BLS12-381"),
+        (ZKEY, 2, 4 + 32, "for BLS12-381"),
     ] {
         let bytes = golden("multiplier", file);
         let at = section_offset(&bytes, number) + skipped;
-        assert_refused(&patched(&bytes, at, &modulus), at, problem);
+        assert_refused(&patched(&bytes, at + 4, &modulus), at, problem);
     }
 }
 

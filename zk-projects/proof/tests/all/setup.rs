@@ -3,10 +3,11 @@
 use proof::files::zkey;
 use proof::setup::circuit::initial_zkey;
 use proof::setup::contribute;
-use ptau::Ptau;
 use ptau::ceremony::Quiet;
 
-use crate::common::{CIRCUITS, constraints, golden, powers_of_tau};
+use super::E;
+use super::ceremony::{Ptau};
+use super::common::{CIRCUITS, constraints, golden, powers_of_tau};
 
 #[test]
 fn new_key_matches_snarkjs_byte_for_byte() {
@@ -27,7 +28,7 @@ fn new_key_matches_snarkjs_byte_for_byte() {
 fn beacon_contribution_to_a_key_matches_snarkjs() {
     let value: Vec<u8> = (1..=32).collect();
     for circuit in CIRCUITS {
-        let mut key = zkey::read(&golden(circuit, "contributed.zkey")).unwrap();
+        let mut key = zkey::read_for::<E>(&golden(circuit, "contributed.zkey")).unwrap();
         contribute::beacon(&mut key, Some("beacon"), &value, 10, &Quiet).unwrap();
         let mut written = Vec::new();
         zkey::write(&key, &mut written).unwrap();

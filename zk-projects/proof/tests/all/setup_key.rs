@@ -1,21 +1,21 @@
 //! Ceremonies of keys: valid keys are accepted, and every change of a key is detected.
 
-use ark_bn254::{Fr, G1Affine};
 use ark_ec::{AffineRepr, CurveGroup};
 use ark_ff::Field;
-use ark_poly::{EvaluationDomain, Radix2EvaluationDomain};
+use ark_poly::EvaluationDomain;
+use curves::Curve;
 use proof::files::zkey;
-use proof::key::{Ceremony, Contribution, ProvingKey};
-use proof::r1cs::R1cs;
+use proof::key::{Ceremony, Contribution};
 use proof::setup::verify::InvalidKey::{self, Differs};
 use proof::setup::verify::Problem;
 use proof::setup::{SetupError, circuit, contribute, verify};
 use ptau::ceremony::{CeremonyError, Quiet};
 use ptau::source::Source;
-use ptau::{Ptau, powers};
+use ptau::powers;
 
-use crate::ceremony::{double, file_of, outside_of_subgroup, prepared, seeded};
-use crate::common::{constraints, golden, key, powers_of_tau};
+use super::ceremony::{Fr, G1Affine, Ptau, double, file_of, g1_has_cofactor, leave_subgroup, outside_of_subgroup, prepared, seeded};
+use super::E;
+use super::common::{ProvingKey, R1cs, constraints, golden, key, powers_of_tau};
 
 /// The circuit, powers and key of `multiplier`, with the contributions of a person and of a beacon.
 struct Multiplier {
@@ -50,7 +50,7 @@ impl Multiplier {
     fn contribution_changed(
         &self,
         index: usize,
-        change: impl FnOnce(&mut Contribution),
+        change: impl FnOnce(&mut Contribution<E>),
     ) -> (usize, Problem) {
         match self.changed(|key| change(&mut key.ceremony.contributions[index])) {
             Err(InvalidKey::Contribution { number, problem }) => (number, problem),
@@ -63,9 +63,9 @@ impl Multiplier {
 fn snarkjs_key_is_accepted_only_after_a_contribution() {
     let multiplier = Multiplier::new();
     assert_eq!(multiplier.verify(&multiplier.key), Ok(()));
-    let contributed = zkey::read(&golden("multiplier", "contributed.zkey")).unwrap();
+    let contributed = zkey::read_for::<E>(&golden("multiplier", "contributed.zkey")).unwrap();
     assert_eq!(multiplier.verify(&contributed), Ok(()));
-    let fresh = zkey::read(&golden("multiplier", "fresh.zkey")).unwrap();
+    let fresh = zkey::read_for::<E>(&golden("multiplier", "fresh.zkey")).unwrap();
     assert_eq!(multiplier.verify(&fresh), Err(InvalidKey::NoContribution));
 }
 
@@ -88,7 +88,7 @@ fn a_key_of_another_circuit_or_of_other_powers_is_refused() {
     let sizes = Differs("a size in the header");
     assert_eq!(multiplier.verify(&key("ranges")), Err(sizes));
 
-    let mut powers = powers::new(6).unwrap();
+    let mut powers = powers::new::<E>(6).unwrap();
     powers::contribute(&mut powers, None, &mut seeded(4), &Quiet).unwrap();
     let plain = file_of(&powers);
     let prepared = prepared(&plain);
@@ -103,11 +103,12 @@ fn a_key_of_another_circuit_or_of_other_powers_is_refused() {
 
 #[test]
 fn setup_fails_with_too_few_powers_of_tau() {
-    let ptau = prepared(&file_of(&powers::new(2).unwrap()));
+    let ptau = prepared(&file_of(&powers::new::<E>(2).unwrap()));
     let ptau = Ptau::parse(&ptau).unwrap();
     let too_small = SetupError::PowersTooSmall {
         needed: 5,
         found: 2,
+        curve: E::NAME,
     };
     let start = circuit::initial_zkey(&constraints("ranges"), &ptau);
     assert_eq!(start, Err(too_small));
@@ -156,7 +157,7 @@ fn key_is_refused_if_any_listed_point_changes() {
     ];
     for (error, list) in lists {
         for index in 0..list(&mut multiplier.key.clone()).len() {
-            let other = G1Affine::new_unchecked(1.into(), 2.into());
+            let other = G1Affine::generator();
             let result = multiplier.changed(|key| list(key)[index] = other);
             assert_eq!(result, Err(error.clone()), "{index}");
         }
@@ -178,7 +179,7 @@ fn key_is_refused_if_any_listed_point_changes() {
 fn h_may_differ_only_in_the_degree_that_no_quotient_has() {
     let multiplier = Multiplier::new();
     let size = multiplier.key.h_g1.len();
-    let domain = Radix2EvaluationDomain::<Fr>::new(size).unwrap();
+    let domain = curves::fft::domain::<Fr>(size);
 
     for degree in 0..size {
         // This error shifts a proof by a multiple of the quotient's coefficient of that degree.
@@ -197,7 +198,7 @@ fn h_may_differ_only_in_the_degree_that_no_quotient_has() {
 #[test]
 fn contribution_cannot_be_moved_to_another_ceremony() {
     let multiplier = Multiplier::new();
-    let first = |change: fn(&mut Contribution)| multiplier.contribution_changed(0, change);
+    let first = |change: fn(&mut Contribution<E>)| multiplier.contribution_changed(0, change);
     let own = (1, Problem::Transcript);
     assert_eq!(first(|it| double(&mut it.g1_s)), own);
     assert_eq!(first(|it| double(&mut it.g1_sx)), own);
@@ -208,7 +209,7 @@ fn contribution_cannot_be_moved_to_another_ceremony() {
     assert_eq!(first(|it| double(&mut it.delta_after)), (1, Problem::Delta));
 
     // Without the first contribution, the transcript of the second contribution is wrong.
-    let histories: [fn(&mut Ceremony); 3] = [
+    let histories: [fn(&mut Ceremony<E>); 3] = [
         |ceremony| ceremony.circuit_hash[63] ^= 1,
         |ceremony| drop(ceremony.contributions.remove(0)),
         |ceremony| ceremony.contributions.swap(0, 1),
@@ -226,7 +227,7 @@ fn contribution_cannot_be_moved_to_another_ceremony() {
 
 #[test]
 fn contribution_to_a_key_must_match_its_beacon_value() {
-    fn beacon(contribution: &mut Contribution) -> (&mut u32, &mut Vec<u8>) {
+    fn beacon(contribution: &mut Contribution<E>) -> (&mut u32, &mut Vec<u8>) {
         match &mut contribution.source {
             Source::Beacon {
                 iterations_log2,
@@ -237,7 +238,7 @@ fn contribution_to_a_key_must_match_its_beacon_value() {
         }
     }
     let multiplier = Multiplier::new();
-    let second = |change: fn(&mut Contribution)| multiplier.contribution_changed(1, change);
+    let second = |change: fn(&mut Contribution<E>)| multiplier.contribution_changed(1, change);
     assert_eq!(second(|it| *beacon(it).0 += 1), (2, Problem::Beacon));
     assert_eq!(second(|it| beacon(it).1[0] ^= 1), (2, Problem::Beacon));
 
@@ -275,4 +276,31 @@ fn contribution_with_oversized_name_or_beacon_is_refused() {
     }
 
     assert_eq!(changed, key);
+}
+
+/// The pairings of the verification do not notice such a part.
+#[test]
+fn key_with_a_part_of_small_order_is_refused_and_gets_no_contribution() {
+    let multiplier = Multiplier::new();
+    let in_g1: [fn(&mut ProvingKey); 3] = [
+        |key| leave_subgroup(&mut key.l_g1[1]),
+        |key| leave_subgroup(&mut key.h_g1[0]),
+        |key| {
+            leave_subgroup(&mut key.delta_g1);
+            key.ceremony.contributions[1].delta_after = key.delta_g1;
+        },
+    ];
+    let mut changes = Vec::from_iter(in_g1.into_iter().filter(|_| g1_has_cofactor()));
+    changes.push(|key| leave_subgroup(&mut key.verifying.delta_g2));
+
+    for change in changes {
+        let error = multiplier.changed(change).unwrap_err();
+        let is_named = error == InvalidKey::DeltaG2 || error.to_string().contains("subgroup");
+        assert!(is_named, "{error}");
+
+        let mut key = multiplier.key.clone();
+        change(&mut key);
+        let refused = contribute::contribute(&mut key, None, &mut seeded(1));
+        assert_eq!(refused, Err(CeremonyError::Subgroup));
+    }
 }

@@ -7,8 +7,8 @@ use proof::setup;
 use proof::verify::{Proof, Verifier};
 
 use crate::ceremony::seeded;
-use crate::ceremony::snarkjs::Snarkjs;
 use crate::common::{constraints, golden, key, witness};
+use crate::snarkjs_program::Snarkjs;
 
 const CIRCUIT: &str = "ranges";
 

@@ -3,8 +3,8 @@
 use ptau::ceremony::Quiet;
 use ptau::{Powers, Ptau, powers};
 
-use crate::ceremony::snarkjs::Snarkjs;
 use crate::ceremony::{prepared, seeded, verify_file};
+use crate::snarkjs_program::Snarkjs;
 
 const BEACON_VALUE: [u8; 4] = [0xca, 0xfe, 0xba, 0xbe];
 
@@ -19,7 +19,11 @@ fn change_powers(snarkjs: &Snarkjs, from: &str, to: &str, change: impl FnOnce(&m
 #[ignore = "needs snarkjs"]
 fn snarkjs_and_keyproof_can_contribute_to_the_same_powers() {
     let snarkjs = Snarkjs::installed();
-    ptau::write(&powers::new(4).unwrap(), &mut snarkjs.create("0.ptau")).unwrap();
+    ptau::write(
+        &powers::new::<proof::Bn254>(4).unwrap(),
+        &mut snarkjs.create("0.ptau"),
+    )
+    .unwrap();
     change_powers(&snarkjs, "0.ptau", "1.ptau", |powers| {
         powers::contribute(powers, Some("ours"), &mut seeded(1), &Quiet).unwrap();
     });

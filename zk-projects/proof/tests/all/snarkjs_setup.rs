@@ -7,8 +7,8 @@ use ptau::Ptau;
 use ptau::ceremony::Quiet;
 
 use crate::ceremony::seeded;
-use crate::ceremony::snarkjs::Snarkjs;
 use crate::common::{constraints, golden, powers_of_tau};
+use crate::snarkjs_program::Snarkjs;
 
 const CIRCUIT: &str = "ranges";
 const BEACON_VALUE: [u8; 4] = [0xca, 0xfe, 0xba, 0xbe];

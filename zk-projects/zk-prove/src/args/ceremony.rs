@@ -4,8 +4,10 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
+use curves::CurveName;
 
 use super::snarkjs::{EXPORT_EXAMPLES, ZkeyExport};
+use crate::formats::curve_of;
 
 pub(crate) const EXAMPLES: &str = "Examples:
   zk-prove powersoftau new bn128 9 0.ptau
@@ -60,9 +62,32 @@ pub(crate) enum Ptau {
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
 pub(crate) enum Curve {
-    /// BN254, the curve of Ethereum's precompiled contracts
+    /// BLS12-381, the default of circom: about 120 bits of security
+    #[value(aliases = ["bls12-381", "bls12_381"])]
+    Bls12381,
+    /// BN254, for the built-in statements, Noir and circomlib's Poseidon: about 100 bits
     #[value(aliases = ["bn254", "altbn128", "alt_bn128"])]
     Bn128,
+}
+
+impl Ptau {
+    /// Returns the curve that the command names, or that of its input.
+    pub(crate) fn curve(&self) -> CurveName {
+        match self {
+            Self::New {
+                curve: Curve::Bls12381,
+                ..
+            } => CurveName::Bls12_381,
+            Self::New {
+                curve: Curve::Bn128,
+                ..
+            } => CurveName::Bn254,
+            Self::Contribute { from, .. }
+            | Self::Beacon { from, .. }
+            | Self::Prepare(Prepare::Phase2 { from, .. })
+            | Self::Verify { file: from } => curve_of(&[from]),
+        }
+    }
 }
 
 #[derive(Debug, Subcommand)]

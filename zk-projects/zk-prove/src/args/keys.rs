@@ -68,7 +68,7 @@ pub(crate) enum ProverName {
     /// This project's prover, which is faster
     #[default]
     Keyproof,
-    /// ark-groth16
+    /// ark-groth16, for BN254
     Arkworks,
 }
 

@@ -5,6 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use ark_std::rand::rngs::OsRng;
+use curves::{Curve, with_curve};
 use proof::files::zkey;
 use proof::setup::{self, circuit, contribute};
 use ptau::ceremony::format_hash;
@@ -13,9 +14,9 @@ use serde::Serialize;
 
 use super::CommandStatus;
 use super::inspect::Contributor;
-use crate::args::ceremony::{BeaconValue, ContributorArgs, Curve, Prepare, Ptau, Zkey};
+use crate::args::ceremony::{BeaconValue, ContributorArgs, Prepare, Ptau, Zkey};
 use crate::error::CliError;
-use crate::formats::{Kind, Target, parse_powers, read_key, read_r1cs};
+use crate::formats::{Kind, Target, curve_of, parse_powers, read_key, read_r1cs};
 use crate::output::Output;
 use crate::paths;
 use crate::progress::Bar;
@@ -78,9 +79,9 @@ impl Report {
     }
 
     /// Adds to a positive verdict whether the `.ptau` file with the content `powers` is public.
-    fn with_provenance(mut self, powers: &[u8]) -> Self {
+    fn with_provenance<E: Curve>(mut self, powers: &[u8]) -> Self {
         if self.accepted == Some(true) {
-            self.public_file = powers::public_name(powers);
+            self.public_file = powers::public_name::<E>(powers);
             self.provenance = Some(provenance(self.public_file));
         }
         self
@@ -124,14 +125,14 @@ impl fmt::Display for Report {
 /// [`powers::public_name`].
 pub(super) fn provenance(public_name: Option<&str>) -> String {
     match public_name {
-        Some(name) => format!("The powers of tau are {name}, from the public ceremony Perpetual Powers of Tau."),
+        Some(name) => format!("The powers of tau are {name}, from a public ceremony."),
         None => "The powers of tau are not one of the public files that zk-prove knows. Use them only if `zk-prove powersoftau verify` accepts them, and you trust one of their contributors.".to_owned(),
     }
 }
 
-fn read_powers(path: &Path) -> Result<Powers, CliError> {
+fn read_powers<E: Curve>(path: &Path) -> Result<Powers<E>, CliError> {
     let bytes = paths::map(path)?;
-    let file = parse_powers(path, &bytes)?;
+    let file = parse_powers::<E>(path, &bytes)?;
     file.powers().map_err(CliError::file(path))
 }
 
@@ -153,16 +154,16 @@ fn name_of(contributor: &ContributorArgs) -> Option<&str> {
 }
 
 pub(super) fn ptau(command: Ptau, output: Output) -> Result<CommandStatus, CliError> {
+    with_curve!(command.curve(), E => run_ptau::<E>(command, output))
+}
+
+fn run_ptau<E: Curve>(command: Ptau, output: Output) -> Result<CommandStatus, CliError> {
     let bar = Bar::new();
     let report = match command {
-        Ptau::New {
-            curve: Curve::Bn128,
-            power,
-            out,
-        } => {
+        Ptau::New { power, out, .. } => {
             let out = out.unwrap_or_else(|| format!("powersOfTau{power}_0000.ptau").into());
             let target = Target::new(&out, Kind::Powers)?;
-            let powers = powers::new(power)?;
+            let powers = powers::new::<E>(power)?;
             target.write_with(|writer| ptau::write(&powers, writer))?;
             Report::new(&out, "created; now let several people contribute", 0)
         }
@@ -172,7 +173,7 @@ pub(super) fn ptau(command: Ptau, output: Output) -> Result<CommandStatus, CliEr
             contributor,
         } => {
             let target = Target::new(&out, Kind::Powers)?;
-            let mut powers = read_powers(&from)?;
+            let mut powers = read_powers::<E>(&from)?;
             let name = name_of(&contributor);
             let hash = powers::contribute(&mut powers, name, &mut OsRng, &bar)?;
             target.write_with(|writer| ptau::write(&powers, writer))?;
@@ -181,7 +182,7 @@ pub(super) fn ptau(command: Ptau, output: Output) -> Result<CommandStatus, CliEr
         Ptau::Beacon { from, out, beacon } => {
             let target = Target::new(&out, Kind::Powers)?;
             let value = beacon_value(&beacon)?;
-            let mut powers = read_powers(&from)?;
+            let mut powers = read_powers::<E>(&from)?;
 
             let name = beacon.name.as_deref();
             let hash = powers::beacon(&mut powers, name, &value, beacon.iterations_log2, &bar)?;
@@ -191,31 +192,31 @@ pub(super) fn ptau(command: Ptau, output: Output) -> Result<CommandStatus, CliEr
         Ptau::Prepare(Prepare::Phase2 { from, out }) => {
             let target = Target::new(&out, Kind::Powers)?;
             let bytes = paths::map(&from)?;
-            let file = parse_powers(&from, &bytes)?;
+            let file = parse_powers::<E>(&from, &bytes)?;
             target.write_with(|writer| {
                 powers::prepare(&file, writer, &bar).map_err(io::Error::other)
             })?;
             Report::new(&out, "prepared for phase 2", file.contributions().len())
         }
-        Ptau::Verify { file } => verify_powers(&file, &bar)?,
+        Ptau::Verify { file } => verify_powers::<E>(&file, &bar)?,
     };
 
     drop(bar);
     report.print(output)
 }
 
-fn verify_powers(file: &Path, bar: &Bar) -> Result<Report, CliError> {
+fn verify_powers<E: Curve>(file: &Path, bar: &Bar) -> Result<Report, CliError> {
     let bytes = paths::map(file)?;
-    let powers = parse_powers(file, &bytes)?;
+    let powers = parse_powers::<E>(file, &bytes)?;
     let verdict = powers::verify(&powers, &mut OsRng, bar);
     let verdict = verdict.map_err(|error| error.to_string());
 
     let report = Report::verdict(file, Contributor::of_powers(&powers), verdict);
-    Ok(report.with_provenance(&bytes))
+    Ok(report.with_provenance::<E>(&bytes))
 }
 
 /// Creates the key with which phase 2 begins.
-pub(super) fn initial_key(
+pub(super) fn initial_key<E: Curve>(
     r1cs: &Path,
     ptau: &Path,
     out: &Path,
@@ -224,7 +225,7 @@ pub(super) fn initial_key(
     let target = Target::new(out, Kind::ProvingKey)?;
     let circuit = read_r1cs(r1cs)?;
     let bytes = paths::map(ptau)?;
-    let powers = parse_powers(ptau, &bytes)?;
+    let powers = parse_powers::<E>(ptau, &bytes)?;
     let needed = circuit::check_powers(&circuit, &powers).map_err(CliError::file(ptau))?;
     powers::check_secrets(&powers, needed).map_err(CliError::file(ptau))?;
 
@@ -245,16 +246,25 @@ pub(super) fn initial_key(
 }
 
 pub(super) fn zkey(command: Zkey, output: Output) -> Result<CommandStatus, CliError> {
+    let curve = match &command {
+        Zkey::Contribute { from, .. } | Zkey::Beacon { from, .. } => curve_of(&[from]),
+        Zkey::Verify { r1cs, ptau, zkey } => curve_of(&[zkey, ptau, r1cs]),
+        Zkey::Export(command) => return super::export::as_in_snarkjs(command, output),
+    };
+    with_curve!(curve, E => run_zkey::<E>(command, output))
+}
+
+fn run_zkey<E: Curve>(command: Zkey, output: Output) -> Result<CommandStatus, CliError> {
     let bar = Bar::new();
     let report = match command {
-        Zkey::Export(command) => return super::export::as_in_snarkjs(command, output),
+        Zkey::Export(_) => unreachable!("an export finds its own curve"),
         Zkey::Contribute {
             from,
             out,
             contributor,
         } => {
             let target = Target::new(&out, Kind::ProvingKey)?;
-            let mut key = read_key(&from)?;
+            let mut key = read_key::<E>(&from)?;
             let hash = contribute::contribute(&mut key, name_of(&contributor), &mut OsRng)?;
             target.write_with(|writer| zkey::write(&key, writer))?;
             Report::contributed(&out, key.ceremony.contributions.len(), &hash)
@@ -262,7 +272,7 @@ pub(super) fn zkey(command: Zkey, output: Output) -> Result<CommandStatus, CliEr
         Zkey::Beacon { from, out, beacon } => {
             let target = Target::new(&out, Kind::ProvingKey)?;
             let value = beacon_value(&beacon)?;
-            let mut key = read_key(&from)?;
+            let mut key = read_key::<E>(&from)?;
 
             let name = beacon.name.as_deref();
             let hash = contribute::beacon(&mut key, name, &value, beacon.iterations_log2, &bar)?;
@@ -272,14 +282,15 @@ pub(super) fn zkey(command: Zkey, output: Output) -> Result<CommandStatus, CliEr
         Zkey::Verify { r1cs, ptau, zkey } => {
             let circuit = read_r1cs(&r1cs)?;
             let bytes = paths::map(&ptau)?;
-            let powers = parse_powers(&ptau, &bytes)?;
-            let key = read_key(&zkey)?;
+            let powers = parse_powers::<E>(&ptau, &bytes)?;
+            let key = read_key::<E>(&zkey)?;
 
             let verdict = setup::verify::verify(&key, &circuit, &powers, &mut OsRng, &bar);
             let verdict = verdict.map_err(|error| error.to_string());
             Report {
                 circuit_hash: Some(format_hash(&key.ceremony.circuit_hash)),
-                ..Report::verdict(&zkey, Contributor::of_key(&key), verdict).with_provenance(&bytes)
+                ..Report::verdict(&zkey, Contributor::of_key(&key), verdict)
+                    .with_provenance::<E>(&bytes)
             }
         }
     };

@@ -2,24 +2,26 @@
 
 use std::fmt;
 
-use alloy_primitives::{Address, B256, hex, keccak256};
+use alloy_primitives::{Address, B256, U256, hex, keccak256};
 use application::{Blueprint, DeployArgs, Error, Plan, Report, Result, Snapshot, chain};
-use ark_bn254::Fr;
+use curves::{Curve, CurveName, Fr};
 use proof::key::{Origin, VerifyingKey};
-use proof::solidity::key_hash;
+use proof::solidity::{Abi, input_words, key_hash};
 use proof::verify::{Proof, Verifier};
 use serde::{Deserialize, Serialize};
 use smart_contracts::abi::{self, IVerifier};
 use smart_contracts::contracts::describe_revert;
 use smart_contracts::sources::Creation;
 use smart_contracts::verifier::creation;
-use smart_contracts::words::{proof_argument, word};
+use smart_contracts::words::proof_argument;
 use zk_program::KeyDirectory;
 
 use crate::args::keys::Deploy;
 
 /// Name of the contract in its deployment.
 const CONTRACT: &str = "verifier";
+
+const NO_PRECOMPILES: &str = "this chain cannot verify proofs over BLS12-381: it lacks the precompiles of EIP-2537, which Ethereum has since its upgrade Prague. Choose another chain, or compile the circuit with `--prime bn128`";
 
 /// The deployment of one verifier.
 #[derive(Serialize, Deserialize)]
@@ -49,8 +51,8 @@ impl fmt::Display for VerifierContract {
 }
 
 /// Deploys the verifier of a key directory, once on each chain.
-pub(super) fn deploy(arguments: &Deploy) -> Result<Report> {
-    let (verifier, manifest) = KeyDirectory::new(&arguments.keys).load_verifier(None)?;
+pub(super) fn deploy<E: Curve>(arguments: &Deploy) -> Result<Report> {
+    let (verifier, manifest) = KeyDirectory::new(&arguments.keys).load_verifier_for::<E>(None)?;
     let signals = Vec::from_iter(
         manifest
             .public_inputs
@@ -73,6 +75,9 @@ pub(super) fn deploy(arguments: &Deploy) -> Result<Report> {
     };
 
     arguments.profile.with_default_per_node("zk-verifiers")?.run(|profile| {
+        if E::NAME == CurveName::Bls12_381 && !profile.latest()?.has_bls12_381()? {
+            return Err(Error::new(NO_PRECOMPILES));
+        }
         let mut report = profile.deploy(&name, &contract, &options)?;
         if profile.has_deployment(&name) {
             report.text.push_str(if profile.is_built_in() {
@@ -87,18 +92,21 @@ pub(super) fn deploy(arguments: &Deploy) -> Result<Report> {
 
 /// Calls a verifier contract. Returns the reason why it refuses the proof, or `None` if it accepts
 /// it. Fails if the contract has another key, or decides differently from `verifier`.
-pub(super) fn refusal(
+pub(super) fn refusal<E: Curve>(
     chain: &Snapshot,
     contract: Address,
-    verifier: &Verifier,
-    public: &[Fr],
-    proof: &Proof,
+    verifier: &Verifier<E>,
+    public: &[Fr<E>],
+    proof: &Proof<E>,
 ) -> Result<Option<String>> {
     check_contract(chain, contract, verifier.key())?;
 
     let call = IVerifier::verifyCall {
         proof: proof_argument(proof),
-        publicInputs: public.iter().copied().map(word).collect(),
+        publicInputs: input_words(Abi::Reverting, public)
+            .into_iter()
+            .map(U256::from_be_bytes)
+            .collect(),
     };
     let refusal = match chain.view(contract, &call) {
         Ok(_) => None,
@@ -119,7 +127,11 @@ pub(super) fn refusal(
 }
 
 /// Checks that an address has a contract which names `key` as its key.
-fn check_contract(chain: &Snapshot, contract: Address, key: &VerifyingKey) -> Result<()> {
+fn check_contract<E: Curve>(
+    chain: &Snapshot,
+    contract: Address,
+    key: &VerifyingKey<E>,
+) -> Result<()> {
     let problem = match chain.view(contract, &abi::Verifier::keyHashCall {}) {
         Ok(found) if found == key_hash(key)? => return Ok(()),
         Ok(_) => "is not the verifier of this key: check --contract and --keys",

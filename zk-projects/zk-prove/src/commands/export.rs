@@ -3,14 +3,13 @@
 use std::path::Path;
 
 use alloy_primitives::B256;
-use ark_bn254::Fr;
+use curves::{Curve, CurveName, Fr, with_curve};
 use proof::digest::Digest;
 use proof::files::{json, r1cs};
 use proof::key::Origin;
 use proof::r1cs::R1cs;
 use proof::verify::Proof;
 use proof::{setup, solidity};
-use smart_contracts::words::word;
 use zk_program::KeyDirectory;
 
 use super::CommandStatus;
@@ -18,7 +17,7 @@ use crate::args::keys::Solidity;
 use crate::args::snarkjs::ZkeyExport;
 use crate::args::{Abi, Export};
 use crate::error::CliError;
-use crate::formats::{self, Kind, Target, read_proof, read_public};
+use crate::formats::{self, Document, Kind, Target, read_public};
 use crate::output::{self, Output};
 use crate::paths;
 use crate::source::Source;
@@ -27,31 +26,38 @@ pub(super) fn run(command: Export, output: Output) -> Result<CommandStatus, CliE
     match command {
         Export::Solidity(arguments) => output::text(&verifier_source(&arguments)?),
         Export::Calldata { files, abi } => {
-            let proof = read_proof(&files.proof)?;
-            let public = read_public(&files.public)?;
-            let data = solidity::calldata_as(abi.into(), &proof, &public);
+            let proof = Document::read(&files.proof)?;
+            let data = with_curve!(proof.curve(), E => {
+                let proof = proof.proof::<E>()?;
+                solidity::calldata_as(abi.into(), &proof, &read_public(&files.public)?)
+            });
             output::text(&alloy_primitives::hex::encode_prefixed(data))
         }
         Export::R1cs { circuit, out } => {
-            write_r1cs(&Source::open(&circuit)?.circuit()?.r1cs, &out, output)
+            let source = Source::open(&circuit)?;
+            with_curve!(source.curve(), E => write_r1cs(&source.circuit::<E>()?.r1cs, &out, output))
         }
     }
 }
 
 /// Runs `zkey export`.
 pub(super) fn as_in_snarkjs(
-    command: ZkeyExport,
+    command: &ZkeyExport,
     output: Output,
 ) -> Result<CommandStatus, CliError> {
     let (out, kind, text) = match command {
         ZkeyExport::VerificationKey { zkey, out } => {
-            let (key, _) = formats::read_verifying_key(&zkey)?;
-            (out, Kind::VerifyingKey, json::write_verifying_key(&key)?)
+            let key = Document::read_key(zkey)?;
+            let text = with_curve!(key.curve(), E => {
+                let (key, _) = key.verifying_key::<E>()?;
+                json::write_verifying_key(&key)?
+            });
+            (out, Kind::VerifyingKey, text)
         }
         ZkeyExport::SolidityVerifier { zkey, out } => {
             let arguments = Solidity {
                 circuit: zkey.clone(),
-                keys: zkey,
+                keys: zkey.clone(),
                 contract: None,
                 abi: Abi::Snarkjs,
                 insecure: false,
@@ -59,12 +65,15 @@ pub(super) fn as_in_snarkjs(
             (out, Kind::Contract, verifier_source(&arguments)?)
         }
         ZkeyExport::SolidityCalldata { public, proof } => {
-            let arguments = call_arguments(&read_proof(&proof)?, &read_public(&public)?);
+            let proof = Document::read(proof)?;
+            let arguments = with_curve!(proof.curve(), E => {
+                call_arguments(&proof.proof::<E>()?, &read_public(public)?)
+            });
             return output.either(&arguments, &format!("[{arguments}]"));
         }
     };
 
-    Target::new(&out, kind)?.write(text.as_bytes())?;
+    Target::new(out, kind)?.write(text.as_bytes())?;
     let file = out.to_string_lossy();
     output.report(
         &format!("{file}: written"),
@@ -73,13 +82,18 @@ pub(super) fn as_in_snarkjs(
 }
 
 /// Returns the four arguments of `verifyProof`, with the punctuation of snarkjs.
-fn call_arguments(proof: &Proof, public: &[Fr]) -> String {
-    let quote = |word: B256| format!("\"{word}\"");
-    let words = solidity::proof_words(proof).map(B256::from).map(quote);
-    let [a, b_x, b_y, c] = std::array::from_fn(|pair| words[2 * pair..][..2].join(", "));
+fn call_arguments<E: Curve>(proof: &Proof<E>, public: &[Fr<E>]) -> String {
+    let quote = |words: Vec<solidity::Word>| {
+        Vec::from_iter(words.iter().map(|word| format!("\"{}\"", B256::from(word))))
+    };
+    let words = quote(solidity::proof_words_for(proof));
+    let public = quote(solidity::input_words(solidity::Abi::Snarkjs, public)).join(",");
 
-    let public = public.iter().map(|input| quote(word(*input).into()));
-    let public = Vec::from_iter(public).join(",");
+    if E::NAME == CurveName::Bls12_381 {
+        let [a, b, c] = [&words[..4], &words[4..12], &words[12..]].map(|point| point.join(","));
+        return format!("[{a}],[{b}],[{c}],[{public}]");
+    }
+    let [a, b_x, b_y, c] = std::array::from_fn(|pair| words[2 * pair..][..2].join(", "));
     format!("[{a}],[[{b_x}],[{b_y}]],[{c}],[{public}]")
 }
 
@@ -87,17 +101,27 @@ fn call_arguments(proof: &Proof, public: &[Fr]) -> String {
 /// as the key's origin only if the key's records or its manifest say so. The records are not
 /// verified.
 fn verifier_source(arguments: &Solidity) -> Result<String, CliError> {
-    let (circuit, path) = match Source::detect(&arguments.circuit)? {
-        Some(source) => (Some(source.circuit()?), &arguments.keys),
-        None => (None, &arguments.circuit),
-    };
-    let path = &formats::key_file(path)?;
-    let (key, proving) = formats::read_verifying_key(path)?;
+    let source = Source::detect(&arguments.circuit)?;
+    let key = Document::read_key(match source {
+        Some(_) => &arguments.keys,
+        None => &arguments.circuit,
+    })?;
+    with_curve!(key.curve(), E => render_verifier::<E>(arguments, source, &key))
+}
+
+fn render_verifier<E: Curve>(
+    arguments: &Solidity,
+    source: Option<Source>,
+    key: &Document,
+) -> Result<String, CliError> {
+    let circuit = source.map(Source::circuit::<E>).transpose()?;
+    let path = &key.path;
+    let (key, proving) = key.verifying_key::<E>()?;
 
     // A manifest beside the file counts only if it describes this key.
     let digest = Digest::of(json::write_verifying_key(&key)?.as_bytes());
     let manifest = KeyDirectory::new(path.with_file_name(""))
-        .load_manifest(None)
+        .load_manifest_for::<E>(None)
         .ok();
     let manifest = manifest.filter(|manifest| manifest.verification_key == digest);
     let origin = match (&manifest, &proving) {
@@ -150,7 +174,11 @@ fn verifier_source(arguments: &Solidity) -> Result<String, CliError> {
 }
 
 /// Writes constraints into a new .r1cs file.
-fn write_r1cs(circuit: &R1cs, out: &Path, output: Output) -> Result<CommandStatus, CliError> {
+fn write_r1cs<E: Curve>(
+    circuit: &R1cs<E>,
+    out: &Path,
+    output: Output,
+) -> Result<CommandStatus, CliError> {
     paths::write_new(out, |file| {
         r1cs::write(circuit, &r1cs::Labels::identity(circuit), file)
     })?;

@@ -5,9 +5,9 @@ use std::thread;
 use std::time::Instant;
 
 use application::{checked_keys, milliseconds};
-use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
-use circom::Limits;
+use circom::{Calculator, Limits};
+use curves::{Curve, Fr, ScalarField, with_curve};
 use proof::files::json::{write_proof, write_public};
 use proof::files::wtns;
 use proof::key::ReadError;
@@ -21,54 +21,77 @@ use super::ceremony::initial_key;
 use super::statement::Verdict;
 use crate::args::snarkjs::{Groth16, ProofTargets, Wtns};
 use crate::error::CliError;
-use crate::formats::{self, Kind, Target, read_calculator};
+use crate::formats::{self, Document, Kind, Target, curve_of, read_calculator};
 use crate::output::Output;
 use crate::paths;
 use crate::progress::Bar;
 
 pub(super) fn run(command: Groth16, output: Output) -> Result<CommandStatus, CliError> {
     match command {
-        Groth16::Setup { r1cs, ptau, out } => initial_key(&r1cs, &ptau, &out, output),
-        Groth16::Prove { zkey, wtns, out } => {
-            prove(&zkey, || formats::read_witness(&wtns), &out, output)
+        // An error then says how to compile the circuit for the ceremony's curve.
+        Groth16::Setup { r1cs, ptau, out } => {
+            with_curve!(curve_of(&[&ptau, &r1cs]), E => initial_key::<E>(&r1cs, &ptau, &out, output))
         }
+        Groth16::Prove { zkey, wtns, out } => with_curve!(curve_of(&[&zkey, &wtns]), E => {
+            prove::<E>(&zkey, &|| formats::read_witness(&wtns), &out, output)
+        }),
         Groth16::Fullprove {
             input,
             wasm,
             zkey,
             out,
-        } => prove(&zkey, || compute_witness(&wasm, &input), &out, output),
+        } => with_curve!(curve_of(&[&zkey]), E => {
+            let calculator = || read_calculator(&wasm, Limits::default());
+            prove::<E>(&zkey, &|| compute_witness(&calculator()?, &wasm, &input), &out, output)
+        }),
         Groth16::Verify {
             vkey,
             public,
             proof,
         } => {
-            let (key, _) = formats::read_verifying_key(&vkey)?;
-            let verifier = Verifier::new(key)?;
-            let public = formats::read_public(&public)?;
-            let result = verifier.verify(&public, &formats::read_proof(&proof)?);
-
-            let verdict = Verdict {
-                proof: &proof,
-                public: &public,
-                manifest: None,
-                contract: None,
-                refusal: result.err().map(|reason| reason.to_string()),
-            };
-            verdict.print(output)
+            let key = Document::read_key(&vkey)?;
+            with_curve!(key.curve(), E => verify::<E>(&key, &public, &proof, output))
         }
     }
+}
+
+fn verify<E: Curve>(
+    key: &Document,
+    public: &Path,
+    proof: &Path,
+    output: Output,
+) -> Result<CommandStatus, CliError> {
+    let (key, _) = key.verifying_key::<E>()?;
+    let verifier = Verifier::new(key)?;
+    // Only the proof names its curve, so it gives the better error.
+    let points = Document::read(proof)?.proof()?;
+    let public = formats::read_public(public)?;
+    let result = verifier.verify(&public, &points);
+
+    let verdict = Verdict {
+        proof,
+        public: &public,
+        manifest: None,
+        contract: None,
+        refusal: result.err().map(|reason| reason.to_string()),
+    };
+    verdict.print(output)
 }
 
 pub(super) fn wtns(command: Wtns, output: Output) -> Result<CommandStatus, CliError> {
     match command {
         Wtns::Calculate { wasm, input, wtns } => write_witness(&wasm, &input, &wtns, output),
-        Wtns::Check { r1cs, wtns } => check_witness(&r1cs, &wtns, output),
+        Wtns::Check { r1cs, wtns } => {
+            with_curve!(curve_of(&[&r1cs]), E => check_witness::<E>(&r1cs, &wtns, output))
+        }
     }
 }
 
-fn compute_witness(wasm: &Path, input: &Path) -> Result<Zeroizing<Vec<Fr>>, CliError> {
-    let calculator = read_calculator(wasm, Limits::default())?;
+fn compute_witness<F: ScalarField>(
+    calculator: &Calculator,
+    wasm: &Path,
+    input: &Path,
+) -> Result<Zeroizing<Vec<F>>, CliError> {
     let inputs = formats::read_input_signals(input)?;
     calculator.witness(&inputs).map_err(CliError::file(wasm))
 }
@@ -83,22 +106,28 @@ fn write_witness(
 
     let spinner = Bar::spinner("computing the witness");
     let began = Instant::now();
-    let wires = compute_witness(wasm, input)?;
+    let calculator = read_calculator(wasm, Limits::default())?;
+    let mut bytes = Zeroizing::new(Vec::new());
+    let wires = with_curve!(calculator.curve().map_err(CliError::file(wasm))?, E => {
+        let wires = compute_witness::<Fr<E>>(&calculator, wasm, input)?;
+        wtns::write(&wires, &mut *bytes).map_err(CliError::io("write", wtns))?;
+        wires.len()
+    });
     let time = milliseconds(began.elapsed());
     drop(spinner);
-
-    let mut bytes = Zeroizing::new(Vec::new());
-    wtns::write(&wires, &mut *bytes).map_err(CliError::io("write", wtns))?;
     target.write(&bytes)?;
 
     let file = wtns.to_string_lossy();
-    let wires = wires.len();
     let json = json!({ "witness": file, "wires": wires, "milliseconds": time });
     output.report(&format!("{file}: {wires} wires, {time} ms"), &json)
 }
 
-fn check_witness(r1cs: &Path, wtns: &Path, output: Output) -> Result<CommandStatus, CliError> {
-    let circuit = formats::read_r1cs(r1cs)?;
+fn check_witness<E: Curve>(
+    r1cs: &Path,
+    wtns: &Path,
+    output: Output,
+) -> Result<CommandStatus, CliError> {
+    let circuit = formats::read_r1cs::<E>(r1cs)?;
     let wires = formats::read_witness(wtns)?;
 
     let reason = if wires.len() == circuit.wires as usize {
@@ -124,9 +153,9 @@ fn check_witness(r1cs: &Path, wtns: &Path, output: Output) -> Result<CommandStat
 }
 
 /// Creates a proof with the key at `path`. Checks the key while `witness` returns the wires.
-fn prove(
+fn prove<E: Curve>(
     path: &Path,
-    witness: impl FnOnce() -> Result<Zeroizing<Vec<Fr>>, CliError>,
+    witness: &dyn Fn() -> Result<Zeroizing<Vec<Fr<E>>>, CliError>,
     out: &ProofTargets,
     output: Output,
 ) -> Result<CommandStatus, CliError> {
@@ -142,7 +171,7 @@ fn prove(
     let began = Instant::now();
     let bytes = paths::map(path)?;
     let release = |range| bytes.release(range);
-    let key = formats::parse_key_file(path, &bytes)?.with_release(&release);
+    let key = formats::parse_key_file::<E>(path, &bytes)?.with_release(&release);
     let check_key = || -> Result<_, ReadError> {
         checked_keys().check(&key)?;
         key.prepare()?;

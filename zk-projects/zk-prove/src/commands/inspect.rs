@@ -3,6 +3,7 @@
 use std::fmt;
 use std::path::Path;
 
+use curves::{Bls12_381, Curve, Fr, with_curve};
 use proof::files::{json, r1cs, wtns, zkey};
 use proof::key::{ProvingKey, VerifyingKey};
 use proof::r1cs::R1cs;
@@ -17,7 +18,7 @@ use serde::Serialize;
 
 use super::CommandStatus;
 use crate::error::CliError;
-use crate::formats::Kind;
+use crate::formats::{Kind, curve_in};
 use crate::output::Output;
 use crate::statements::{self, BuiltIn};
 use crate::{paths, source};
@@ -76,14 +77,14 @@ impl Contributor {
     }
 
     /// Returns the contributions to powers of tau, oldest first.
-    pub(super) fn of_powers(powers: &Ptau<'_>) -> Vec<Self> {
+    pub(super) fn of_powers<E: Curve>(powers: &Ptau<'_, E>) -> Vec<Self> {
         let all = (1..).zip(powers.contributions());
         all.map(|(number, entry)| Self::new(number, &entry.source, response_hash(entry)))
             .collect()
     }
 
     /// Returns the contributions to a key, oldest first.
-    pub(super) fn of_key(key: &ProvingKey) -> Vec<Self> {
+    pub(super) fn of_key<E: Curve>(key: &ProvingKey<E>) -> Vec<Self> {
         let all = (1..).zip(&key.ceremony.contributions);
         all.map(|(number, entry)| Self::new(number, &entry.source, Some(contribution_hash(entry))))
             .collect()
@@ -116,6 +117,10 @@ impl Contents {
             contributions: Vec::new(),
             warning: None,
         }
+    }
+
+    fn on<E: Curve>(self) -> Self {
+        self.with("curve", E::NAME.to_string())
     }
 
     fn with(mut self, name: &str, value: impl Into<serde_json::Value>) -> Self {
@@ -165,7 +170,10 @@ pub(super) fn run(argument: Option<&Path>, output: Output) -> Result<CommandStat
         Some(source::Source::BuiltIn(statement)) => describe_statement(statement, output),
         #[cfg(feature = "noir")]
         Some(source::Source::Noir(program)) => super::noir::inspect::run(&program, output),
-        _ => output.print(&contents(argument, &paths::map(argument)?)?),
+        _ => {
+            let bytes = paths::map(argument)?;
+            output.print(&with_curve!(curve_in(&bytes), E => contents::<E>(argument, &bytes))?)
+        }
     }
 }
 
@@ -199,30 +207,35 @@ fn describe_statement(statement: &dyn BuiltIn, output: Output) -> Result<Command
     output.report(&text, &json)
 }
 
-fn contents(file: &Path, bytes: &[u8]) -> Result<Contents, CliError> {
+fn contents<E: Curve>(file: &Path, bytes: &[u8]) -> Result<Contents, CliError> {
     match bytes.get(..4) {
         Some(b"r1cs") => {
-            let (circuit, _) = r1cs::read(bytes).map_err(CliError::file(file))?;
+            let (circuit, _) = r1cs::read_for::<E>(bytes).map_err(CliError::file(file))?;
             Ok(describe_constraints(&circuit, bytes))
         }
         Some(b"wtns") => {
-            let wires = zeroize::Zeroizing::new(wtns::read(bytes).map_err(CliError::file(file))?);
-            Ok(Contents::new("witness", bytes).with("wires", wires.len()))
+            let wires = zeroize::Zeroizing::new(
+                wtns::read_for::<Fr<E>>(bytes).map_err(CliError::file(file))?,
+            );
+            Ok(Contents::new("witness", bytes)
+                .on::<E>()
+                .with("wires", wires.len()))
         }
         Some(b"zkey") => {
-            let key = zkey::read(bytes).map_err(CliError::file(file))?;
+            let key = zkey::read_for::<E>(bytes).map_err(CliError::file(file))?;
             Ok(describe_key(&key, bytes))
         }
         Some(b"ptau") => {
-            let powers = Ptau::parse(bytes).map_err(CliError::file(file))?;
+            let powers = Ptau::<E>::parse(bytes).map_err(CliError::file(file))?;
             Ok(describe_powers(&powers, bytes))
         }
-        _ => describe_json(file, bytes),
+        _ => describe_json::<E>(file, bytes),
     }
 }
 
-fn describe_constraints(circuit: &R1cs, bytes: &[u8]) -> Contents {
+fn describe_constraints<E: Curve>(circuit: &R1cs<E>, bytes: &[u8]) -> Contents {
     Contents::new("constraints", bytes)
+        .on::<E>()
         .with("constraints", circuit.constraints())
         .with("wires", circuit.wires)
         .with("public_outputs", circuit.public_outputs)
@@ -232,7 +245,7 @@ fn describe_constraints(circuit: &R1cs, bytes: &[u8]) -> Contents {
         .with("digest", circuit.digest().to_string())
 }
 
-fn describe_key(key: &ProvingKey, bytes: &[u8]) -> Contents {
+fn describe_key<E: Curve>(key: &ProvingKey<E>, bytes: &[u8]) -> Contents {
     let insecure = is_insecure(key)
         .then(|| "this is an insecure development key: its creator can forge proofs".to_owned());
     Contents {
@@ -243,6 +256,7 @@ fn describe_key(key: &ProvingKey, bytes: &[u8]) -> Contents {
             .map(|error| error.to_string())
             .or(insecure),
         ..Contents::new("proving key", bytes)
+            .on::<E>()
             .with("constraints", key.constraints())
             .with("wires", key.wires)
             .with("public_inputs", key.num_public())
@@ -251,13 +265,14 @@ fn describe_key(key: &ProvingKey, bytes: &[u8]) -> Contents {
     }
 }
 
-fn describe_powers(powers: &Ptau<'_>, bytes: &[u8]) -> Contents {
+fn describe_powers<E: Curve>(powers: &Ptau<'_, E>, bytes: &[u8]) -> Contents {
     Contents {
         contributions: Contributor::of_powers(powers),
         warning: check_secrets(powers, CHECKED_DOMAIN_LOG2)
             .err()
             .map(|error| error.to_string()),
         ..Contents::new("powers of tau", bytes)
+            .on::<E>()
             .with("power", powers.power())
             .with("largest_circuit", 1_u64 << powers.power())
             .with("prepared", powers.is_prepared())
@@ -265,14 +280,17 @@ fn describe_powers(powers: &Ptau<'_>, bytes: &[u8]) -> Contents {
 }
 
 /// Describes a JSON file: a verification key, a proof or public inputs.
-fn describe_json(file: &Path, bytes: &[u8]) -> Result<Contents, CliError> {
-    if let Ok(key) = json::read_verifying_key(bytes) {
+fn describe_json<E: Curve>(file: &Path, bytes: &[u8]) -> Result<Contents, CliError> {
+    if let Ok(key) = json::read_verifying_key_for::<E>(bytes) {
         return Ok(describe_verifying_key(&key, bytes));
     }
-    if json::read_proof(bytes).is_ok() {
-        return Ok(Contents::new("proof", bytes).with("protocol", "groth16"));
+    if json::read_proof_for::<E>(bytes).is_ok() {
+        return Ok(Contents::new("proof", bytes)
+            .on::<E>()
+            .with("protocol", "groth16"));
     }
-    if let Ok(inputs) = json::read_public(bytes) {
+    // Public inputs name no curve, and BLS12-381 has the larger field.
+    if let Ok(inputs) = json::read_public_for::<Fr<Bls12_381>>(bytes) {
         let inputs: Vec<String> = inputs.iter().map(ToString::to_string).collect();
         return Ok(Contents::new("public inputs", bytes).with("inputs", inputs));
     }
@@ -283,9 +301,11 @@ fn describe_json(file: &Path, bytes: &[u8]) -> Result<Contents, CliError> {
     Err(CliError::UnknownFile(file.to_owned()))
 }
 
-fn describe_verifying_key(key: &VerifyingKey, bytes: &[u8]) -> Contents {
+fn describe_verifying_key<E: Curve>(key: &VerifyingKey<E>, bytes: &[u8]) -> Contents {
     Contents {
         warning: key.check().err().map(|error| error.to_string()),
-        ..Contents::new("verification key", bytes).with("public_inputs", key.num_public())
+        ..Contents::new("verification key", bytes)
+            .on::<E>()
+            .with("public_inputs", key.num_public())
     }
 }

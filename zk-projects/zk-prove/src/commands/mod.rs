@@ -15,8 +15,11 @@ mod r1cs;
 pub(crate) mod relay;
 mod statement;
 
+use curves::with_curve;
+
 use crate::args::{Arguments, Command};
 use crate::error::CliError;
+use crate::formats::curve_of;
 use crate::output::{self, Output};
 use crate::statements;
 
@@ -58,7 +61,9 @@ pub(crate) fn run(arguments: Arguments) -> Result<CommandStatus, CliError> {
         Command::Setup(arguments) => statement::setup(&arguments, output),
         Command::Prove(arguments) => statement::prove(&arguments, output),
         Command::Verify(arguments) => statement::verify(&arguments, output),
-        Command::Deploy(arguments) => output.finish(contract::deploy(&arguments)?),
+        Command::Deploy(arguments) => with_curve!(curve_of(&[&arguments.keys]), E => {
+            output.finish(contract::deploy::<E>(&arguments)?)
+        }),
         Command::Export(command) => export::run(command, output),
         Command::Audit(arguments) => Ok(audit::run(&arguments, output)),
         Command::Inspect { circuit } => inspect::run(circuit.as_deref(), output),

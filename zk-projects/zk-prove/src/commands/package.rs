@@ -1,5 +1,5 @@
-//! `js-package`: computes a witness or a proof for the JavaScript package, whose `native.js` starts
-//! one process for each request.
+//! `js-package`: computes a witness, a proof or a verdict for the JavaScript package, whose
+//! `native.js` starts one process for each request.
 //!
 //! Secrets travel only through standard input and output. The input is a public file, whose length
 //! is an argument, and then the secret part. The exit code says how the request ended:
@@ -18,22 +18,25 @@ use std::path::{Path, PathBuf};
 use std::{env, process, thread};
 
 use application::checked_keys;
-use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
-use circom::{Calculator, Limits, read_inputs};
+use circom::{Calculator, Limits, read_inputs_for};
 use clap::Subcommand;
-use proof::files::json::{write_proof, write_public};
+use curves::encoding::SCALAR_BYTES;
+use curves::{Curve, Fr, with_curve};
+use proof::files::json::{self, write_proof, write_public};
 use proof::files::wtns;
 use proof::files::zkey::KeyFile;
 use proof::key::ReadError;
 use proof::prove::split::read_scalars;
 use proof::prove::{ProveError, prove_from_file};
+use proof::verify::Verifier;
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::retry_on_intr;
 use zeroize::Zeroizing;
 
 use super::CommandStatus;
 use crate::error::CliError;
+use crate::formats::curve_in;
 use crate::{output, paths};
 
 /// The name and version of this protocol. The package sends no secret to a program that prints
@@ -41,8 +44,6 @@ use crate::{output, paths};
 const PROTOCOL: &str = "keyproof-prover 1";
 /// Exit code for an unusable key, or a witness that does not satisfy its circuit.
 pub(crate) const REJECTED: u8 = 5;
-
-const SCALAR_BYTES: usize = 32;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Request {
@@ -67,6 +68,15 @@ pub(crate) enum Request {
         /// Number of wires
         #[arg(long)]
         wires: usize,
+    },
+    /// Read a verification key, public signals and a proof in JSON, and write `true` or `false`
+    Verify {
+        /// Length of the verification key
+        #[arg(long)]
+        key_bytes: usize,
+        /// Length of the public signals
+        #[arg(long)]
+        public_bytes: usize,
     },
 }
 
@@ -100,17 +110,21 @@ pub(super) fn run(request: Request) -> Result<CommandStatus, CliError> {
         } => {
             let key = read_input(zkey_bytes)?;
             let values = Zeroizing::new(read_input(wires.saturating_mul(SCALAR_BYTES))?);
-            let wires =
-                read_scalars(&values, wires).map_err(|error| unusable("wtns", &error.problem))?;
-            drop(values);
+            let file = zkey.map(|path| paths::map(&path)).transpose()?;
 
-            match zkey {
-                Some(path) => {
-                    let file = paths::map(&path)?;
-                    prove(&file, &|range| file.release(range), &wires)
-                }
-                None => prove(&key, &drop, &wires),
-            }
+            let release =
+                |range: Range<usize>| file.iter().for_each(|file| file.release(range.clone()));
+            let key = file.as_deref().unwrap_or(&key);
+            with_curve!(curve_in(key), E => prove::<E>(key, &release, values))
+        }
+        Request::Verify {
+            key_bytes,
+            public_bytes,
+        } => {
+            let key = read_input(key_bytes)?;
+            let public = read_input(public_bytes)?;
+            let proof = paths::read(Path::new("-"))?;
+            with_curve!(curve_in(&key), E => verify::<E>(&key, &public, &proof))
         }
     }
 }
@@ -133,7 +147,13 @@ fn witness(wasm: &[u8]) -> Result<CommandStatus, CliError> {
         ));
     }
 
-    let inputs = read_inputs(&Zeroizing::new(paths::read(stdin)?));
+    let curve = calculator.curve().map_err(CliError::file(stdin))?;
+    with_curve!(curve, E => write_witness::<E>(calculator))
+}
+
+fn write_witness<E: Curve>(calculator: Calculator) -> Result<CommandStatus, CliError> {
+    let stdin = Path::new("-");
+    let inputs = read_inputs_for::<Fr<E>>(&Zeroizing::new(paths::read(stdin)?));
     let inputs = inputs.map_err(CliError::file(stdin))?;
     let calculator = calculator.with_log(|line| command_line::print_to_stderr(line));
     let wires = calculator.witness(&inputs).map_err(CliError::file(stdin))?;
@@ -146,16 +166,20 @@ fn witness(wasm: &[u8]) -> Result<CommandStatus, CliError> {
 }
 
 /// `release` gives the memory of a range of `key` back to the operating system.
-fn prove(
+fn prove<E: Curve>(
     key: &[u8],
     release: &(dyn Fn(Range<usize>) + Sync),
-    wires: &[Fr],
+    values: Zeroizing<Vec<u8>>,
 ) -> Result<CommandStatus, CliError> {
-    let key = KeyFile::parse(key).map_err(|error| unusable_key(error.into()))?;
+    let wires = read_scalars(&values, values.len() / SCALAR_BYTES);
+    let wires = wires.map_err(|error| unusable("wtns", &error.problem))?;
+    drop(values);
+
+    let key = KeyFile::<E>::parse_for(key).map_err(|error| unusable_key(error.into()))?;
     let key = key.with_release(release);
     checked_keys().check(&key).map_err(unusable_key)?;
 
-    let proof = prove_from_file(&key, wires, &mut OsRng).map_err(|error| match error {
+    let proof = prove_from_file(&key, &wires, &mut OsRng).map_err(|error| match error {
         ProveError::Key(error) => unusable_key(error),
         other => CliError::PackageRequest(other.to_string()),
     })?;
@@ -164,6 +188,20 @@ fn prove(
     // The public values follow wire 0, which is the constant 1.
     let public = write_public(&wires[1..=key.num_public()]);
     output::text(&format!(r#"{{"proof":{proof},"publicSignals":{public}}}"#))
+}
+
+/// Only an invalid key is an error.
+fn verify<E: Curve>(key: &[u8], public: &[u8], proof: &[u8]) -> Result<CommandStatus, CliError> {
+    let key = json::read_verifying_key_for::<E>(key);
+    let key = key.map_err(|error| CliError::PackageRequest(error.to_string()))?;
+    let verifier =
+        Verifier::new(key).map_err(|error| CliError::PackageRequest(error.to_string()))?;
+
+    let is_valid = match (json::read_public_for(public), json::read_proof_for(proof)) {
+        (Ok(public), Ok(proof)) => verifier.verify(&public, &proof).is_ok(),
+        _ => false,
+    };
+    output::text(&is_valid.to_string())
 }
 
 fn unusable_key(error: ReadError) -> CliError {

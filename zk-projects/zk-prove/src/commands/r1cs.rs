@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::path::Path;
 
-use ark_bn254::Fr;
 use ark_ff::PrimeField;
+use curves::{Curve, Fr, ScalarField, with_curve};
 use proof::files::r1cs::Labels;
 use proof::r1cs::{R1cs, Term};
 use serde::ser::{Serialize, SerializeMap, Serializer};
@@ -14,20 +14,26 @@ use serde_json::json;
 use super::{CommandStatus, inspect};
 use crate::args::snarkjs::{self, R1csExport};
 use crate::error::CliError;
-use crate::formats::{Kind, Target, read_labelled_r1cs};
+use crate::formats::{Kind, Target, curve_of, read_labelled_r1cs};
 use crate::output::Output;
 use crate::progress::Bar;
 
 pub(super) fn run(command: snarkjs::R1cs, output: Output) -> Result<CommandStatus, CliError> {
     match command {
         snarkjs::R1cs::Info { r1cs, legacy } => inspect::run(Some(&legacy.unwrap_or(r1cs)), output),
-        snarkjs::R1cs::Export(R1csExport::Json { r1cs, out }) => export_json(&r1cs, &out, output),
+        snarkjs::R1cs::Export(R1csExport::Json { r1cs, out }) => {
+            with_curve!(curve_of(&[&r1cs]), E => export_json::<E>(&r1cs, &out, output))
+        }
     }
 }
 
-fn export_json(r1cs: &Path, out: &Path, output: Output) -> Result<CommandStatus, CliError> {
+fn export_json<E: Curve>(
+    r1cs: &Path,
+    out: &Path,
+    output: Output,
+) -> Result<CommandStatus, CliError> {
     let target = Target::new(out, Kind::ConstraintsJson)?;
-    let (circuit, labels) = read_labelled_r1cs(r1cs)?;
+    let (circuit, labels) = read_labelled_r1cs::<E>(r1cs)?;
 
     let spinner = Bar::spinner("writing the constraints");
     target.write_with(|writer| write_json(&circuit, &labels, writer))?;
@@ -38,12 +44,12 @@ fn export_json(r1cs: &Path, out: &Path, output: Output) -> Result<CommandStatus,
 }
 
 /// Writes the fields of snarkjs in its order, which [`Kind::detect`] relies on.
-fn write_json(circuit: &R1cs, labels: &Labels, out: &mut dyn Write) -> io::Result<()> {
+fn write_json<E: Curve>(circuit: &R1cs<E>, labels: &Labels, out: &mut dyn Write) -> io::Result<()> {
     let mut serializer = serde_json::Serializer::pretty(out);
     let mut object = serializer.serialize_map(None)?;
 
-    object.serialize_entry("n8", &Fr::MODULUS_BIT_SIZE.div_ceil(8))?;
-    object.serialize_entry("prime", &Fr::MODULUS.to_string())?;
+    object.serialize_entry("n8", &Fr::<E>::MODULUS_BIT_SIZE.div_ceil(8))?;
+    object.serialize_entry("prime", &Fr::<E>::MODULUS.to_string())?;
     object.serialize_entry("nVars", &circuit.wires)?;
     object.serialize_entry("nOutputs", &circuit.public_outputs)?;
     object.serialize_entry("nPubInputs", &circuit.public_inputs)?;
@@ -59,9 +65,9 @@ fn write_json(circuit: &R1cs, labels: &Labels, out: &mut dyn Write) -> io::Resul
 }
 
 /// The rows of A, B and C for each constraint, converted one at a time to save memory.
-struct Constraints<'a>(&'a R1cs);
+struct Constraints<'a, E: Curve>(&'a R1cs<E>);
 
-impl Serialize for Constraints<'_> {
+impl<E: Curve> Serialize for Constraints<'_, E> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let Self(R1cs { a, b, c, .. }) = self;
         let constraint = |index| [a, b, c].map(|matrix| coefficients(matrix.row(index)));
@@ -69,7 +75,7 @@ impl Serialize for Constraints<'_> {
     }
 }
 
-fn coefficients(row: &[Term]) -> BTreeMap<u32, String> {
+fn coefficients<F: ScalarField>(row: &[Term<F>]) -> BTreeMap<u32, String> {
     row.iter()
         .map(|term| (term.wire, term.coefficient.to_string()))
         .collect()

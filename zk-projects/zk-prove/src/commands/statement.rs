@@ -5,8 +5,8 @@ use std::time::Instant;
 
 use alloy_primitives::Address;
 use application::{checked_keys, milliseconds};
-use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
+use curves::{Curve, Fr, ScalarField, with_curve};
 use proof::files::json::{write_proof, write_public};
 use proof::key::{Origin, ProvingKey};
 use proof::r1cs::R1cs;
@@ -19,7 +19,7 @@ use super::ceremony::provenance;
 use super::{CommandStatus, contract};
 use crate::args::keys::{Prove, Setup, Verify};
 use crate::error::CliError;
-use crate::formats::{self, read_proof, read_public};
+use crate::formats::{self, Document, curve_of, read_public};
 use crate::output::Output;
 use crate::paths;
 use crate::progress::Bar;
@@ -41,6 +41,14 @@ fn warning(origin: Origin) -> &'static str {
 /// Imports the key of a ceremony, or creates an insecure one.
 pub(super) fn setup(arguments: &Setup, output: Output) -> Result<CommandStatus, CliError> {
     let source = Source::open(&arguments.circuit)?;
+    with_curve!(source.curve(), E => create_keys::<E>(source, arguments, output))
+}
+
+fn create_keys<E: Curve>(
+    source: Source,
+    arguments: &Setup,
+    output: Output,
+) -> Result<CommandStatus, CliError> {
     let keys = KeyDirectory::new(&arguments.out);
     keys.refuse_existing()?;
 
@@ -49,11 +57,11 @@ pub(super) fn setup(arguments: &Setup, output: Output) -> Result<CommandStatus, 
         super::noir::audit::warn(program);
     }
 
-    let circuit = source.circuit()?;
+    let circuit = source.circuit::<E>()?;
     let began = Instant::now();
     let (manifest, advice) = if let (Some(zkey), Some(ptau)) = (&arguments.zkey, &arguments.ptau) {
         let key = read_ceremony_key(&circuit.r1cs, zkey, ptau)?;
-        let provenance = provenance(ptau::powers::public_name(&paths::map(ptau)?));
+        let provenance = provenance(ptau::powers::public_name::<E>(&paths::map(ptau)?));
         let advice = format!(
             "The key comes from a ceremony, and its phase 2 was verified. It is secure if one contributor in each phase deleted their secret.\n{provenance}"
         );
@@ -80,7 +88,11 @@ pub(super) fn setup(arguments: &Setup, output: Output) -> Result<CommandStatus, 
 }
 
 /// Reads a ceremony's proving key, and verifies it against the circuit and the powers of tau.
-fn read_ceremony_key(r1cs: &R1cs, zkey: &Path, ptau: &Path) -> Result<ProvingKey, CliError> {
+fn read_ceremony_key<E: Curve>(
+    r1cs: &R1cs<E>,
+    zkey: &Path,
+    ptau: &Path,
+) -> Result<ProvingKey<E>, CliError> {
     let key = formats::read_key(zkey)?;
     let bytes = paths::map(ptau)?;
     let powers = formats::parse_powers(ptau, &bytes)?;
@@ -91,8 +103,16 @@ fn read_ceremony_key(r1cs: &R1cs, zkey: &Path, ptau: &Path) -> Result<ProvingKey
 
 pub(super) fn prove(arguments: &Prove, output: Output) -> Result<CommandStatus, CliError> {
     let source = Source::open(&arguments.circuit)?;
+    with_curve!(source.curve(), E => create_proof::<E>(source, arguments, output))
+}
+
+fn create_proof<E: Curve>(
+    source: Source,
+    arguments: &Prove,
+    output: Output,
+) -> Result<CommandStatus, CliError> {
     let (program, input) = match (&arguments.input, &arguments.wtns) {
-        (Some(input), _) => (source.program()?, paths::read_private(input)?),
+        (Some(input), _) => (source.program::<E>()?, paths::read_private(input)?),
         (_, Some(wtns)) => (source.witness_reader()?, paths::read(wtns)?.into()),
         _ => unreachable!("the parser requires inputs or a witness"),
     };
@@ -121,7 +141,10 @@ pub(super) fn prove(arguments: &Prove, output: Output) -> Result<CommandStatus, 
 }
 
 /// Returns the public inputs as lines of text, and as JSON. An input without a name gets its index.
-fn list_inputs(names: &[ManifestInput], values: &[Fr]) -> (String, Vec<serde_json::Value>) {
+fn list_inputs<F: ScalarField>(
+    names: &[ManifestInput],
+    values: &[F],
+) -> (String, Vec<serde_json::Value>) {
     let mut lines = String::new();
     let mut inputs = Vec::new();
     for (index, value) in values.iter().enumerate() {
@@ -144,7 +167,11 @@ fn list_inputs(names: &[ManifestInput], values: &[Fr]) -> (String, Vec<serde_jso
 
 /// Writes `proof.json` and `public.json` into the directory `out`, and returns their paths.
 /// Replaces existing files, because a proof can be created again.
-fn save_proof(out: &Path, proof: &Proof, public: &[Fr]) -> Result<[String; 2], CliError> {
+fn save_proof<E: Curve>(
+    out: &Path,
+    proof: &Proof<E>,
+    public: &[Fr<E>],
+) -> Result<[String; 2], CliError> {
     paths::create_dir(out)?;
 
     let proof_path = out.join("proof.json");
@@ -161,14 +188,20 @@ pub(super) fn verify(arguments: &Verify, output: Output) -> Result<CommandStatus
         ));
     }
 
+    let circuit = arguments.circuit.as_ref().unwrap_or(&arguments.keys);
+    let curve = curve_of(&[&arguments.keys, circuit]);
+    with_curve!(curve, E => verify_proof::<E>(arguments, output))
+}
+
+fn verify_proof<E: Curve>(arguments: &Verify, output: Output) -> Result<CommandStatus, CliError> {
     let source = arguments.circuit.as_deref().map(Source::open).transpose()?;
-    let circuit = source.map(Source::circuit).transpose()?;
+    let circuit = source.map(Source::circuit::<E>).transpose()?;
     let (verifier, manifest) =
-        KeyDirectory::new(&arguments.keys).load_verifier(circuit.as_ref())?;
+        KeyDirectory::new(&arguments.keys).load_verifier_for(circuit.as_ref())?;
 
     let files = &arguments.files;
+    let proof = Document::read(&files.proof)?.proof()?;
     let public = read_public(&files.public)?;
-    let proof = read_proof(&files.proof)?;
     let refusal = match arguments.contract {
         Some(address) => {
             let chain = arguments.node.snapshot(arguments.dir.as_deref())?;
@@ -191,10 +224,10 @@ pub(super) fn verify(arguments: &Verify, output: Output) -> Result<CommandStatus
 }
 
 /// The result of a verification.
-pub(super) struct Verdict<'a> {
+pub(super) struct Verdict<'a, F> {
     /// The file of the proof.
     pub(super) proof: &'a Path,
-    pub(super) public: &'a [Fr],
+    pub(super) public: &'a [F],
     /// The names of the public inputs and the origin of the key, if they are known.
     pub(super) manifest: Option<&'a Manifest>,
     /// The contract that has verified the proof.
@@ -203,7 +236,7 @@ pub(super) struct Verdict<'a> {
     pub(super) refusal: Option<String>,
 }
 
-impl Verdict<'_> {
+impl<F: ScalarField> Verdict<'_, F> {
     /// Lists the public inputs only if the proof is valid for them.
     pub(super) fn print(&self, output: Output) -> Result<CommandStatus, CliError> {
         let proof = self.proof.to_string_lossy();

@@ -92,7 +92,7 @@ fn key_of_snarkjs_needs_a_contribution_and_its_own_powers() {
     for (code, command) in [
         (0, "groth16 fullprove input.json circuit.wasm final.zkey"),
         (0, "groth16 verify final.zkey public.json proof.json"),
-        (2, "powersoftau new bls12381 5 0.ptau"),
+        (2, "powersoftau new bls12377 5 0.ptau"),
         (1, "groth16 prove fresh.zkey witness.wtns"),
         (0, "powersoftau new bn128 5 0.ptau"),
         (0, "powersoftau contribute 0.ptau 1.ptau"),

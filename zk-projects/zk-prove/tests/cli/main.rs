@@ -4,6 +4,7 @@
 
 mod arkworks;
 mod audit;
+mod bls12_381;
 mod circom;
 mod deployment;
 mod examples;
@@ -298,7 +299,7 @@ fn second_witness_of_the_audit_gives_an_accepted_proof() {
     let place = TempDir::new().unwrap();
     let at = place.path();
     // root * root = square
-    let mut circuit = R1cs {
+    let mut circuit: R1cs = R1cs {
         wires: 3,
         public_outputs: 1,
         public_inputs: 1,

@@ -1,8 +1,6 @@
 //! Code that the ceremonies of both phases share: errors, progress, names, secrets, beacons,
 //! published hashes.
 
-use ark_bn254::{Fr, G1Affine};
-use ark_ff::{UniformRand, Zero};
 use blake2::{Blake2b512, Digest};
 use rand_chacha::rand_core::CryptoRngCore;
 use sha2::Sha256;
@@ -10,7 +8,8 @@ use zeroize::Zeroizing;
 
 use crate::source::Source;
 use crate::{MAX_POWER, MIN_POWER, random};
-use bn254::curve::Point;
+use curves::encoding::Point;
+use curves::{Curve, Fr, G1Affine, ScalarField};
 
 /// Minimum number of hash iterations of a beacon, as a base-2 logarithm.
 pub const MIN_BEACON_LOG2: u32 = 10;
@@ -42,6 +41,11 @@ pub enum CeremonyError {
         "this powers-of-tau file was truncated to a smaller size and cannot take contributions; contribute to the full file"
     )]
     Truncated,
+    /// A point is not in the subgroup. Its product with the secret would reveal a part of that.
+    #[error(
+        "the file has a point outside the subgroup of prime order, so it is damaged or malicious; get it from a source that you trust"
+    )]
+    Subgroup,
     /// The contributor's name is too long for the file.
     #[error("a contribution's name must have at most 64 characters")]
     Name,
@@ -118,11 +122,11 @@ pub fn beacon_source(
 /// # Errors
 ///
 /// [`CeremonyError::BeaconValue`], [`CeremonyError::BeaconIterations`].
-pub fn beacon_secrets<const N: usize>(
+pub fn beacon_secrets<E: Curve, const N: usize>(
     value: &[u8],
     iterations_log2: u32,
     progress: &dyn Progress,
-) -> Result<([Zeroizing<Fr>; N], [G1Affine; N]), CeremonyError> {
+) -> Result<([Zeroizing<Fr<E>>; N], [G1Affine<E>; N]), CeremonyError> {
     if value.is_empty() || value.len() > MAX_BEACON_BYTES {
         return Err(CeremonyError::BeaconValue);
     }
@@ -141,7 +145,7 @@ pub fn beacon_secrets<const N: usize>(
 
     let mut random = random::from_hash(&hash);
     let secrets = [(); N].map(|()| Zeroizing::new(random::number(&mut random)));
-    let points = [(); N].map(|()| random::point_g1(&mut random));
+    let points = [(); N].map(|()| random::point::<E::Group1>(&mut random));
     Ok((secrets, points))
 }
 
@@ -159,16 +163,26 @@ pub fn checked_name(name: Option<&str>) -> Result<Option<String>, CeremonyError>
 }
 
 /// Draws a secret that is not zero.
-pub fn secret(random: &mut dyn CryptoRngCore) -> Zeroizing<Fr> {
+pub fn secret<F: ScalarField>(random: &mut dyn CryptoRngCore) -> Zeroizing<F> {
     loop {
-        let secret = Zeroizing::new(Fr::rand(random));
+        let secret = Zeroizing::new(F::rand(random));
         if !secret.is_zero() {
             return secret;
         }
     }
 }
 
+/// Checks points before a secret multiplies them.
+///
+/// # Errors
+///
+/// [`CeremonyError::Subgroup`].
+pub fn check_subgroup<P: Point>(points: &[P]) -> Result<(), CeremonyError> {
+    P::find_non_subgroup_point(points).map_or(Ok(()), |_| Err(CeremonyError::Subgroup))
+}
+
 /// Adds points in the uncompressed form to `hash`.
+#[inline(never)]
 pub fn absorb<P: Point>(hash: &mut Blake2b512, points: &[P]) {
     let mut bytes = Vec::with_capacity(P::BYTES);
     for point in points {

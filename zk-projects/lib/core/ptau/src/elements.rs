@@ -6,38 +6,51 @@ use std::io::{self, Write};
 use ark_ff::{BigInteger, PrimeField};
 
 use crate::binary::{Cursor, FormatError, List, Writer};
-use bn254::curve::{NUMBER_BYTES, Point};
+use curves::CurveName;
+use curves::encoding::Point;
 
-/// Reads the size of a field's elements in bytes and the field's modulus, and checks that both are
-/// those of `F`.
+/// Reads the size of a field's elements in bytes and the field's modulus. Returns the curve that
+/// has this field.
 ///
 /// # Errors
 ///
-/// The size or the modulus is different: the file is for another curve.
-pub fn read_modulus<F: PrimeField>(cursor: &mut Cursor<'_>) -> Result<(), FormatError> {
+/// No supported curve has it.
+pub fn read_curve(cursor: &mut Cursor<'_>) -> Result<CurveName, FormatError> {
     let at = cursor.offset();
-    let width = cursor.u32()?;
-    if width as usize != NUMBER_BYTES {
-        return Err(cursor.error_at(
-            at,
-            format!("numbers have {width} bytes, but those of BN254 have {NUMBER_BYTES}"),
-        ));
+    let width = cursor.u32()? as usize;
+    let curve = CurveName::with_modulus(cursor.take(width.min(cursor.left()))?);
+    let problem = "the file is for another curve than BN254 or BLS12-381";
+    curve.ok_or_else(|| cursor.error_at(at, problem))
+}
+
+/// Like [`read_curve`], but checks that the modulus is that of `F`, a field of `curve`.
+///
+/// # Errors
+///
+/// The file is for another curve.
+pub fn read_modulus<F: PrimeField>(
+    cursor: &mut Cursor<'_>,
+    curve: CurveName,
+) -> Result<(), FormatError> {
+    let at = cursor.offset();
+    let found = read_curve(&mut cursor.clone())?;
+    if found != curve {
+        let problem = format!("the file is for {found}, but must be for {curve}");
+        return Err(cursor.error_at(at, problem));
     }
 
-    let at = cursor.offset();
-    if cursor.take(NUMBER_BYTES)? != F::MODULUS.to_bytes_le() {
-        return Err(cursor.error_at(
-            at,
-            "the modulus is not that of BN254: the file is for another curve",
-        ));
+    let width = cursor.u32()? as usize;
+    if cursor.take(width)? != F::MODULUS.to_bytes_le() {
+        return Err(cursor.error_at(at, format!("the modulus is the wrong one of {curve}")));
     }
     Ok(())
 }
 
 /// Appends the size of the elements of `F` in bytes, and the modulus of `F`.
 pub fn write_modulus<F: PrimeField>(out: &mut Vec<u8>) {
-    out.extend((NUMBER_BYTES as u32).to_le_bytes());
-    out.extend(F::MODULUS.to_bytes_le());
+    let modulus = F::MODULUS.to_bytes_le();
+    out.extend((modulus.len() as u32).to_le_bytes());
+    out.extend(modulus);
 }
 
 /// Reads one point whose coordinates are in Montgomery form. Accepts the identity.
@@ -46,6 +59,7 @@ pub fn write_modulus<F: PrimeField>(out: &mut Vec<u8>) {
 ///
 /// Fewer bytes are left, a number is not reduced, or the point is not on the curve. The subgroup is
 /// not checked.
+#[inline(never)]
 pub fn read_point<P: Point>(cursor: &mut Cursor<'_>) -> Result<P, FormatError> {
     let at = cursor.offset();
     let bytes = cursor.take(P::BYTES)?;
@@ -69,6 +83,7 @@ pub fn read_points<P: Point>(cursor: &mut Cursor<'_>, count: usize) -> Result<Ve
 /// # Errors
 ///
 /// The errors of [`read_point`], for the first invalid point.
+#[inline(never)]
 pub fn read_point_list<P: Point>(list: &List<'_>) -> Result<Vec<P>, FormatError> {
     // Only reading them one by one tells which point is invalid, and why.
     P::read_all(list.bytes()).map_or_else(|| list.read(read_point), Ok)

@@ -17,12 +17,12 @@
 
 use std::io::{self, Write};
 
-use ark_bn254::{Fq, G1Affine, G2Affine};
+use curves::{Bn254, Curve, Fq, G1Affine, G2Affine};
 
 use crate::binary::{Cursor, FormatError, Sections, Writer};
 use crate::elements::{read_modulus, read_point, read_points, write_modulus, write_point_section};
 use crate::source::{HASH_BYTES, Source, read_hash, read_source, write_source};
-use bn254::curve::Point;
+use curves::encoding::Point;
 
 const MAGIC: &str = "ptau";
 const VERSION: u32 = 1;
@@ -45,8 +45,9 @@ pub const MAX_POWER: u32 = 27;
 /// Size in bytes of the Blake2b state that each contribution contains.
 pub const STATE_BYTES: usize = 216;
 /// Size in bytes of a contribution without its optional parameters (a name, a beacon's value).
-const EMPTY_CONTRIBUTION_BYTES: usize =
-    9 * G1Affine::BYTES + 5 * G2Affine::BYTES + STATE_BYTES + HASH_BYTES + 2 * 4;
+const fn empty_contribution_bytes<E: Curve>() -> usize {
+    9 * G1Affine::<E>::BYTES + 5 * G2Affine::<E>::BYTES + STATE_BYTES + HASH_BYTES + 2 * 4
+}
 
 /// The four lists of powers in a file. Each value is the number of the list's section.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,6 +69,7 @@ impl List {
 
     /// Returns the number of this list's points in a ceremony of size 2^`power`.
     #[must_use]
+    #[inline(never)]
     pub fn powers(self, power: u32) -> usize {
         match self {
             Self::TauG1 => (2 << power) - 1,
@@ -93,10 +95,10 @@ impl List {
     }
 
     /// Returns the size in bytes of one point of this list.
-    fn point_bytes(self) -> usize {
+    fn point_bytes<E: Curve>(self) -> usize {
         match self {
-            Self::TauG2 => G2Affine::BYTES,
-            _ => G1Affine::BYTES,
+            Self::TauG2 => G2Affine::<E>::BYTES,
+            _ => G1Affine::<E>::BYTES,
         }
     }
 
@@ -108,55 +110,55 @@ impl List {
 /// The powers and contributions of a ceremony: the content of a `.ptau` file without Lagrange
 /// points.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Powers {
+pub struct Powers<E: Curve = Bn254> {
     /// log2 of the largest domain that the powers support.
     pub power: u32,
     /// log2 of the ceremony's size. Larger than `power` if the file was truncated.
     pub ceremony_power: u32,
     /// `tau^i` for i below `2^(power + 1) - 1`, in G1.
-    pub tau_g1: Vec<G1Affine>,
+    pub tau_g1: Vec<G1Affine<E>>,
     /// `tau^i` for i below `2^power`, in G2.
-    pub tau_g2: Vec<G2Affine>,
+    pub tau_g2: Vec<G2Affine<E>>,
     /// `alpha tau^i` for i below `2^power`, in G1.
-    pub alpha_tau_g1: Vec<G1Affine>,
+    pub alpha_tau_g1: Vec<G1Affine<E>>,
     /// `beta tau^i` for i below `2^power`, in G1.
-    pub beta_tau_g1: Vec<G1Affine>,
+    pub beta_tau_g1: Vec<G1Affine<E>>,
     /// The secret beta times the generator of G2.
-    pub beta_g2: G2Affine,
+    pub beta_g2: G2Affine<E>,
     /// The contributions, oldest first.
-    pub contributions: Vec<PowersContribution>,
+    pub contributions: Vec<PowersContribution<E>>,
 }
 
 /// The proof that a contributor knew one of the secrets of a contribution.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SecretProof {
+pub struct SecretProof<E: Curve = Bn254> {
     /// A random point of G1.
-    pub g1_s: G1Affine,
+    pub g1_s: G1Affine<E>,
     /// `g1_s` times the secret.
-    pub g1_sx: G1Affine,
+    pub g1_sx: G1Affine<E>,
     /// The secret times a point of G2 that is derived from the challenge, `g1_s` and `g1_sx`.
-    pub g2_spx: G2Affine,
+    pub g2_spx: G2Affine<E>,
 }
 
 /// One contribution to tau, alpha and beta.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PowersContribution {
+pub struct PowersContribution<E: Curve = Bn254> {
     /// tau after the contribution, as a point of G1.
-    pub tau_g1: G1Affine,
+    pub tau_g1: G1Affine<E>,
     /// tau after the contribution, as a point of G2.
-    pub tau_g2: G2Affine,
+    pub tau_g2: G2Affine<E>,
     /// alpha after the contribution, as a point of G1.
-    pub alpha_g1: G1Affine,
+    pub alpha_g1: G1Affine<E>,
     /// beta after the contribution, as a point of G1.
-    pub beta_g1: G1Affine,
+    pub beta_g1: G1Affine<E>,
     /// beta after the contribution, as a point of G2.
-    pub beta_g2: G2Affine,
+    pub beta_g2: G2Affine<E>,
     /// Proof that the contributor knew its factor of tau.
-    pub tau: SecretProof,
+    pub tau: SecretProof<E>,
     /// Proof that the contributor knew its factor of alpha.
-    pub alpha: SecretProof,
+    pub alpha: SecretProof<E>,
     /// Proof that the contributor knew its factor of beta.
-    pub beta: SecretProof,
+    pub beta: SecretProof<E>,
     /// State of the response's Blake2b hash before the proofs for tau, alpha and beta are added.
     pub response_state: [u8; STATE_BYTES],
     /// Blake2b-512 hash over the response's hash and all points. The proofs of the next
@@ -169,14 +171,14 @@ pub struct PowersContribution {
 /// A `.ptau` file in memory or memory-mapped. Its lengths and contributions are already checked,
 /// its points are not.
 #[derive(Debug, Clone)]
-pub struct Ptau<'a> {
+pub struct Ptau<'a, E: Curve = Bn254> {
     sections: Sections<'a>,
     power: u32,
     ceremony_power: u32,
-    contributions: Vec<PowersContribution>,
+    contributions: Vec<PowersContribution<E>>,
 }
 
-impl<'a> Ptau<'a> {
+impl<'a, E: Curve> Ptau<'a, E> {
     /// Reads everything except the points.
     ///
     /// # Errors
@@ -184,10 +186,11 @@ impl<'a> Ptau<'a> {
     /// The file is of another kind or for another curve, its size is not supported, a section is
     /// missing, unknown or of a length that does not fit the header's size, or a contribution
     /// is invalid.
+    #[inline(never)]
     pub fn parse(bytes: &'a [u8]) -> Result<Self, FormatError> {
         let sections = Sections::parse(MAGIC, VERSION, bytes)?;
         sections.expect_only(&PREPARED_SECTIONS)?;
-        let (power, ceremony_power) = read_header(sections.section(HEADER)?)?;
+        let (power, ceremony_power) = read_header::<E>(sections.section(HEADER)?)?;
         let mut ptau = Self {
             sections,
             power,
@@ -197,15 +200,15 @@ impl<'a> Ptau<'a> {
 
         for list in List::ALL {
             let section = ptau.sections.section(list as u32)?;
-            section.expect_left(list.powers(power), list.point_bytes(), "points")?;
+            section.expect_left(list.powers(power), list.point_bytes::<E>(), "points")?;
             if ptau.is_prepared() {
                 let section = ptau.sections.section(list.lagrange_section())?;
-                section.expect_left(list.lagrange(power), list.point_bytes(), "points")?;
+                section.expect_left(list.lagrange(power), list.point_bytes::<E>(), "points")?;
             }
         }
         ptau.sections
             .section(BETA_G2)?
-            .expect_left(1, G2Affine::BYTES, "points")?;
+            .expect_left(1, G2Affine::<E>::BYTES, "points")?;
 
         ptau.contributions = read_contributions(ptau.sections.section(CONTRIBUTIONS)?)?;
         Ok(ptau)
@@ -226,7 +229,7 @@ impl<'a> Ptau<'a> {
 
     /// Returns the contributions, oldest first.
     #[must_use]
-    pub fn contributions(&self) -> &[PowersContribution] {
+    pub fn contributions(&self) -> &[PowersContribution<E>] {
         &self.contributions
     }
 
@@ -244,7 +247,7 @@ impl<'a> Ptau<'a> {
     /// # Errors
     ///
     /// A point is not on its curve.
-    pub fn powers(&self) -> Result<Powers, FormatError> {
+    pub fn powers(&self) -> Result<Powers<E>, FormatError> {
         let g1 = |list: List| self.points(list, 0, list.powers(self.power));
         Ok(Powers {
             power: self.power,
@@ -263,7 +266,7 @@ impl<'a> Ptau<'a> {
     /// # Errors
     ///
     /// The point is not on its curve.
-    pub fn beta_g2(&self) -> Result<G2Affine, FormatError> {
+    pub fn beta_g2(&self) -> Result<G2Affine<E>, FormatError> {
         read_point(&mut self.sections.section(BETA_G2)?)
     }
 
@@ -282,7 +285,7 @@ impl<'a> Ptau<'a> {
         first: usize,
         count: usize,
     ) -> Result<Vec<P>, FormatError> {
-        read_range(self.sections.section(list as u32)?, list, first, count)
+        read_range::<E, P>(self.sections.section(list as u32)?, list, first, count)
     }
 
     /// Reads the Lagrange points of a list for the domain of size 2^`domain_log2`.
@@ -298,16 +301,16 @@ impl<'a> Ptau<'a> {
         let section = self.sections.section(list.lagrange_section())?;
         let count = 1 << domain_log2;
         // The smaller domains come first. They have 1 + 2 + ... + count / 2 = count - 1 points.
-        read_range(section, list, count - 1, count)
+        read_range::<E, P>(section, list, count - 1, count)
     }
 
     /// Writes this file with new Lagrange points. `lagrange` writes the points of one list, from
     /// the smallest domain to the largest.
-    pub(crate) fn write_prepared<W: Write, E: From<io::Error> + From<FormatError>>(
+    pub(crate) fn write_prepared<W: Write, Error: From<io::Error> + From<FormatError>>(
         &self,
         out: W,
-        mut lagrange: impl FnMut(List, &mut W) -> Result<(), E>,
-    ) -> Result<(), E> {
+        mut lagrange: impl FnMut(List, &mut W) -> Result<(), Error>,
+    ) -> Result<(), Error> {
         let mut writer = Writer::new(out, MAGIC, VERSION, PREPARED_SECTIONS.len() as u32)?;
         for number in PLAIN_SECTIONS {
             let mut section = self.sections.section(number)?;
@@ -315,7 +318,7 @@ impl<'a> Ptau<'a> {
         }
 
         for list in List::ALL {
-            let bytes = list.lagrange(self.power) * list.point_bytes();
+            let bytes = list.lagrange(self.power) * list.point_bytes::<E>();
             let section = writer.begin(list.lagrange_section(), bytes as u64)?;
             lagrange(list, section)?;
         }
@@ -323,14 +326,14 @@ impl<'a> Ptau<'a> {
     }
 }
 
-fn read_range<P: Point>(
+fn read_range<E: Curve, P: Point>(
     mut section: Cursor<'_>,
     list: List,
     first: usize,
     count: usize,
 ) -> Result<Vec<P>, FormatError> {
     assert_eq!(
-        list.point_bytes(),
+        list.point_bytes::<E>(),
         P::BYTES,
         "the list contains points of the requested type"
     );
@@ -339,8 +342,8 @@ fn read_range<P: Point>(
 }
 
 /// Returns log2 of the file's size and log2 of the ceremony's size.
-fn read_header(mut cursor: Cursor<'_>) -> Result<(u32, u32), FormatError> {
-    read_modulus::<Fq>(&mut cursor)?;
+fn read_header<E: Curve>(mut cursor: Cursor<'_>) -> Result<(u32, u32), FormatError> {
+    read_modulus::<Fq<E>>(&mut cursor, E::NAME)?;
     let at = cursor.offset();
     let power = cursor.u32()?;
     let ceremony_power = cursor.u32()?;
@@ -359,9 +362,11 @@ fn read_header(mut cursor: Cursor<'_>) -> Result<(u32, u32), FormatError> {
     Ok((power, ceremony_power))
 }
 
-fn read_contributions(mut cursor: Cursor<'_>) -> Result<Vec<PowersContribution>, FormatError> {
+fn read_contributions<E: Curve>(
+    mut cursor: Cursor<'_>,
+) -> Result<Vec<PowersContribution<E>>, FormatError> {
     let count = cursor.u32()? as usize;
-    cursor.expect_at_least(count, EMPTY_CONTRIBUTION_BYTES, "contributions")?;
+    cursor.expect_at_least(count, empty_contribution_bytes::<E>(), "contributions")?;
     let mut contributions = Vec::with_capacity(count);
     for _ in 0..count {
         contributions.push(read_contribution(&mut cursor)?);
@@ -370,7 +375,9 @@ fn read_contributions(mut cursor: Cursor<'_>) -> Result<Vec<PowersContribution>,
     Ok(contributions)
 }
 
-fn read_contribution(cursor: &mut Cursor<'_>) -> Result<PowersContribution, FormatError> {
+fn read_contribution<E: Curve>(
+    cursor: &mut Cursor<'_>,
+) -> Result<PowersContribution<E>, FormatError> {
     let tau_g1 = read_point(cursor)?;
     let tau_g2 = read_point(cursor)?;
     let alpha_g1 = read_point(cursor)?;
@@ -379,9 +386,9 @@ fn read_contribution(cursor: &mut Cursor<'_>) -> Result<PowersContribution, Form
 
     // A contribution contains the G1 points of all three proofs before their G2 points.
     let mut proofs = [(); 3].map(|()| SecretProof {
-        g1_s: G1Affine::identity(),
-        g1_sx: G1Affine::identity(),
-        g2_spx: G2Affine::identity(),
+        g1_s: G1Affine::<E>::identity(),
+        g1_sx: G1Affine::<E>::identity(),
+        g2_spx: G2Affine::<E>::identity(),
     });
     for proof in &mut proofs {
         proof.g1_s = read_point(cursor)?;
@@ -420,12 +427,13 @@ fn read_contribution(cursor: &mut Cursor<'_>) -> Result<PowersContribution, Form
 /// # Panics
 ///
 /// If there are 2^32 contributions.
-pub fn write(powers: &Powers, out: &mut dyn Write) -> io::Result<()> {
+#[inline(never)]
+pub fn write<E: Curve>(powers: &Powers<E>, out: &mut dyn Write) -> io::Result<()> {
     let contributions = contributions(&powers.contributions)?;
     let mut writer = Writer::new(out, MAGIC, VERSION, PLAIN_SECTIONS.len() as u32)?;
 
     let mut header = Vec::new();
-    write_modulus::<Fq>(&mut header);
+    write_modulus::<Fq<E>>(&mut header);
     header.extend(powers.power.to_le_bytes());
     header.extend(powers.ceremony_power.to_le_bytes());
     writer.section(HEADER, &header)?;
@@ -438,7 +446,7 @@ pub fn write(powers: &Powers, out: &mut dyn Write) -> io::Result<()> {
     writer.section(CONTRIBUTIONS, &contributions)
 }
 
-fn contributions(contributions: &[PowersContribution]) -> io::Result<Vec<u8>> {
+fn contributions<E: Curve>(contributions: &[PowersContribution<E>]) -> io::Result<Vec<u8>> {
     let count = u32::try_from(contributions.len()).expect("fewer than 2^32 contributions");
     let mut out = count.to_le_bytes().to_vec();
     for contribution in contributions {

@@ -15,3 +15,13 @@ pub mod source;
 pub use file::{
     List, MAX_POWER, MIN_POWER, Powers, PowersContribution, Ptau, STATE_BYTES, SecretProof, write,
 };
+
+curves::compile_for_each_curve!(E =>
+    Ptau::<E>::parse,
+    Ptau::<E>::powers,
+    write::<E>,
+    powers::beacon::<E>,
+    powers::contribute::<E>,
+    powers::prepare::<E>,
+    powers::verify::<E>,
+);

@@ -1,21 +1,22 @@
 //! Derives numbers and points from randomness in the same way as snarkjs' ceremonies.
 //!
-//! Everything is drawn from `ChaCha20` with a seed of eight words. A number consists of four 64-bit
+//! Everything is drawn from `ChaCha20` with a seed of eight words. A number consists of 64-bit
 //! words, lowest first, each from two 32-bit draws, the higher first. Bits above the modulus'
 //! length are cleared; a draw that is not below the modulus is repeated. The drawn value is the
-//! number's *Montgomery form*: the number times 2^256.
+//! number's *Montgomery form*: the number times R.
 //!
 //! For a point, x is drawn first, then one bit that chooses between y and -y (1: the larger one).
-//! This is repeated until x belongs to a point. In G2 the point is multiplied by the cofactor,
+//! This is repeated until x belongs to a point. The point is multiplied by the cofactor,
 //! which moves it into the subgroup of order r.
 //!
 //! This is not a constant-time hash to the curve. All hashed values are public.
 
-use ark_bn254::{Fq2, Fr, G1Affine, G2Affine};
-use ark_ec::short_weierstrass::{Affine, SWCurveConfig};
-use ark_ec::{AffineRepr, CurveConfig, CurveGroup};
-use ark_ff::{BigInt, Field, Fp, MontBackend, MontConfig, PrimeField};
-use bn254::curve::is_larger;
+use ark_ec::short_weierstrass::Affine;
+use ark_ec::{AffineRepr, CurveGroup};
+use ark_ff::{BigInteger, Field};
+use curves::encoding::is_larger;
+use curves::field::Montgomery;
+use curves::{Curve, G2Affine, Group};
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 
@@ -35,23 +36,36 @@ pub(crate) fn from_hash(hash: &[u8]) -> ChaCha20Rng {
 }
 
 /// Draws a random element of the base field or the scalar field.
-pub(crate) fn number<C: MontConfig<4>>(random: &mut impl RngCore) -> Fp<MontBackend<C, 4>, 4> {
+pub(crate) fn number<F: Montgomery>(random: &mut dyn RngCore) -> F {
+    let last = F::BigInt::NUM_LIMBS - 1;
     loop {
-        let mut limbs = [0; 4];
-        for limb in &mut limbs {
+        let mut words = F::BigInt::default();
+        for word in words.as_mut() {
             let high = u64::from(random.next_u32());
-            *limb = high << 32 | u64::from(random.next_u32());
+            *word = high << 32 | u64::from(random.next_u32());
         }
-        limbs[3] &= u64::MAX >> (256 - Fp::<MontBackend<C, 4>, 4>::MODULUS_BIT_SIZE);
-        if BigInt(limbs) < C::MODULUS {
-            return Fp::new_unchecked(BigInt(limbs));
+        words.as_mut()[last] &= u64::MAX >> F::MODULUS.as_ref()[last].leading_zeros();
+        if words < F::MODULUS {
+            return F::from_words(words);
         }
     }
 }
 
-/// Draws a random point of G1 whose discrete logarithm is unknown.
-pub fn point_g1(mut random: &mut dyn RngCore) -> G1Affine {
-    point(&mut random, number::<ark_bn254::FqConfig>)
+/// Draws a random point of G1 or G2 whose discrete logarithm is unknown.
+#[inline(never)]
+pub fn point<P: Group<BaseField: Field<BasePrimeField: Montgomery>>>(
+    random: &mut dyn RngCore,
+) -> Affine<P> {
+    loop {
+        let parts = (0..P::BaseField::extension_degree()).map(|_| number(random));
+        let x = P::BaseField::from_base_prime_field_elems(parts).unwrap_or_default();
+        let larger = random.next_u32() & 1 == 1;
+        if let Some(y) = (x.square() * x + P::COEFF_B).sqrt() {
+            let y = if is_larger(y) == larger { y } else { -y };
+            let on_curve = Affine::<P>::new_unchecked(x, y);
+            return on_curve.mul_bigint(P::COFACTOR).into_affine();
+        }
+    }
 }
 
 /// Returns the point of G2 that belongs to a hash. Uses the first 32 bytes.
@@ -59,27 +73,6 @@ pub fn point_g1(mut random: &mut dyn RngCore) -> G1Affine {
 /// # Panics
 ///
 /// If there are fewer than 32 bytes.
-pub fn hash_to_g2(hash: &[u8]) -> G2Affine {
-    let random = &mut from_hash(hash);
-    let x = |random: &mut ChaCha20Rng| {
-        let c0 = number::<ark_bn254::FqConfig>(random);
-        Fq2::new(c0, number::<ark_bn254::FqConfig>(random))
-    };
-    let on_curve = point(random, x);
-    let cofactor = ark_bn254::g2::Config::COFACTOR;
-    on_curve.mul_bigint(cofactor).into_affine()
-}
-
-fn point<C: SWCurveConfig<ScalarField = Fr>, R: RngCore>(
-    random: &mut R,
-    draw_x: impl Fn(&mut R) -> C::BaseField,
-) -> Affine<C> {
-    loop {
-        let x = draw_x(random);
-        let larger = random.next_u32() & 1 == 1;
-        if let Some(y) = (x.square() * x + C::COEFF_B).sqrt() {
-            let y = if is_larger(y) == larger { y } else { -y };
-            return Affine::new_unchecked(x, y);
-        }
-    }
+pub fn hash_to_g2<E: Curve>(hash: &[u8]) -> G2Affine<E> {
+    point(&mut from_hash(hash))
 }

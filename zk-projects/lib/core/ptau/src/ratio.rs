@@ -1,22 +1,25 @@
 //! Compares the ratios of pairs of points by a pairing, and finds ratios that anyone can guess.
 
-use ark_bn254::{Bn254, Fr, G1Affine, G2Affine};
-use ark_ec::pairing::Pairing;
 use ark_ec::{AffineRepr, CurveGroup};
 use ark_ff::{UniformRand, Zero};
+use curves::{Curve, G1Affine, G2Affine, ScalarField};
 use rand_chacha::rand_core::CryptoRngCore;
 
 /// Returns whether `b = x a` and `d = x c` for the same x. Returns false if a point is
 /// the identity. Checks `e(a, d) = e(b, c)`.
 ///
-/// The points of G2 must be in the subgroup.
+/// The points must be in their subgroups.
 #[must_use]
-pub fn same_ratio((a, b): (G1Affine, G1Affine), (c, d): (G2Affine, G2Affine)) -> bool {
+#[inline(never)]
+pub fn same_ratio<E: Curve>(
+    (a, b): (G1Affine<E>, G1Affine<E>),
+    (c, d): (G2Affine<E>, G2Affine<E>),
+) -> bool {
     if a.is_zero() || b.is_zero() || c.is_zero() || d.is_zero() {
         return false;
     }
     // e(a, d) e(-b, c) must be the identity of the target group, which arkworks calls zero.
-    Bn254::multi_pairing([a, -b], [d, c]).is_zero()
+    E::multi_pairing([a, -b], [d, c]).is_zero()
 }
 
 /// Largest numerator and denominator that [`have_small_ratio`] tries.
@@ -27,6 +30,7 @@ const MAX_FACTOR: usize = 16;
 ///
 /// This finds mistakes and simple tricks. It cannot show that a secret is unknown.
 #[must_use]
+#[inline(never)]
 pub fn have_small_ratio<P: AffineRepr>(p: P, q: P) -> bool {
     let multiples = |point: P| {
         std::iter::successors(Some(point.into_group()), move |sum| Some(*sum + point))
@@ -42,6 +46,6 @@ pub fn have_small_ratio<P: AffineRepr>(p: P, q: P) -> bool {
 
 /// Draws the factors of a random linear combination. If an attacker cannot predict the factors,
 /// invalid points are accepted with a probability of at most 2^-128.
-pub fn weights(count: usize, random: &mut dyn CryptoRngCore) -> Vec<Fr> {
-    (0..count).map(|_| Fr::from(u128::rand(random))).collect()
+pub fn weights<F: ScalarField>(count: usize, random: &mut dyn CryptoRngCore) -> Vec<F> {
+    (0..count).map(|_| F::from(u128::rand(random))).collect()
 }

@@ -5,9 +5,8 @@
 
 use std::cmp::Ordering;
 
-use ark_bn254::Fr;
-use ark_ff::{AdditiveGroup, BigInt, Field, PrimeField};
-use bn254::field::{Arithmetic, from_integer, to_integer};
+use ark_ff::BigInt;
+use curves::ScalarField;
 use ruint::aliases::U256;
 
 /// Size of an element in memory: a short value (`i32`), flags (`u32`) and a long value (256 bits).
@@ -30,27 +29,27 @@ pub(super) fn short_constant(element: &[u8; ELEMENT_BYTES]) -> Option<u32> {
     (flags == IS_MONTGOMERY).then_some(u32::from_le_bytes(words[0]))
 }
 
-/// The order r of the field.
-const MODULUS: U256 = U256::from_limbs(Fr::MODULUS.0);
-/// The largest element that comparisons and shifts treat as positive.
-const LARGEST_POSITIVE: U256 = U256::from_limbs(Fr::MODULUS_MINUS_ONE_DIV_TWO.0);
-/// Number of bits on which the bitwise operators work.
-const BITS: usize = Fr::MODULUS_BIT_SIZE as usize;
-
-/// An element of the scalar field of BN254, in one of circom's three representations.
+/// An element of a scalar field, in one of circom's three representations.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Element {
+pub(super) enum Element<F> {
     /// A signed integer. Indexes, counters and bits have this form.
     Short(i32),
     /// An integer below r.
     Long(U256),
     /// The Montgomery form, in which arkworks also stores its elements.
-    Montgomery(Fr),
+    Montgomery(F),
 }
 
 use Element::{Long, Montgomery, Short};
 
-impl Element {
+impl<F: ScalarField> Element<F> {
+    /// The order r of the field.
+    const MODULUS: U256 = U256::from_limbs(F::MODULUS.0);
+    /// The largest element that comparisons and shifts treat as positive.
+    const LARGEST_POSITIVE: U256 = U256::from_limbs(F::MODULUS_MINUS_ONE_DIV_TWO.0);
+    /// Number of bits on which the bitwise operators work.
+    const BITS: usize = F::MODULUS_BIT_SIZE as usize;
+
     /// Reads the element at `address`. Returns `None` if it is outside of `memory`, or if its value
     /// is not below r.
     #[inline]
@@ -62,7 +61,7 @@ impl Element {
         }
 
         let long = U256::from_le_bytes::<32>(*bytes.last_chunk()?);
-        if long >= MODULUS {
+        if long >= Self::MODULUS {
             None
         } else if flags & IS_MONTGOMERY == 0 {
             Some(Long(long))
@@ -84,7 +83,7 @@ impl Element {
                 return Some(());
             }
             Long(value) => (IS_LONG, value.into_limbs()),
-            Montgomery(value) => (IS_LONG | IS_MONTGOMERY, value.0.0),
+            Montgomery(value) => (IS_LONG | IS_MONTGOMERY, value.words().0),
         };
         header[FLAGS_OFFSET..].copy_from_slice(&flags.to_le_bytes());
         long.copy_from_slice(limbs.map(u64::to_le_bytes).as_flattened());
@@ -97,11 +96,11 @@ impl Element {
         i32::try_from(value).map_or(Long(value), Short)
     }
 
-    /// Returns the result of a bitwise operator: the lower 254 bits of `value`, modulo r.
+    /// Returns the result of a bitwise operator: the lower [`Self::BITS`] bits of `value`, modulo r.
     #[inline]
     fn from_bits(value: U256) -> Self {
-        let value = value & (U256::MAX >> (U256::BITS - BITS));
-        Self::from_integer(value.checked_sub(MODULUS).unwrap_or(value))
+        let value = value & (U256::MAX >> (U256::BITS - Self::BITS));
+        Self::from_integer(value.checked_sub(Self::MODULUS).unwrap_or(value))
     }
 
     /// Returns the value as an integer below r.
@@ -109,19 +108,19 @@ impl Element {
     pub(super) fn integer(self) -> U256 {
         match self {
             Short(value @ 0..) => U256::from(value.unsigned_abs()),
-            Short(value) => MODULUS - U256::from(value.unsigned_abs()),
+            Short(value) => Self::MODULUS - U256::from(value.unsigned_abs()),
             Long(value) => value,
-            Montgomery(value) => U256::from_limbs(to_integer(&value).0),
+            Montgomery(value) => U256::from_limbs(value.to_integer().0),
         }
     }
 
     /// Returns the value as an element of arkworks.
     #[inline]
-    pub(super) fn field(self) -> Fr {
+    pub(super) fn field(self) -> F {
         match self {
             Montgomery(value) => value,
-            Short(bit @ (0 | 1)) => [Fr::ZERO, Fr::ONE][bit as usize],
-            _ => from_integer(BigInt(self.integer().into_limbs())),
+            Short(bit @ (0 | 1)) => [F::ZERO, F::ONE][bit as usize],
+            _ => F::from_integer(BigInt(self.integer().into_limbs())),
         }
     }
 
@@ -130,8 +129,8 @@ impl Element {
     #[inline]
     fn sign_and_magnitude(self) -> (bool, U256) {
         let value = self.integer();
-        if value > LARGEST_POSITIVE {
-            (true, MODULUS - value)
+        if value > Self::LARGEST_POSITIVE {
+            (true, Self::MODULUS - value)
         } else {
             (false, value)
         }
@@ -143,7 +142,7 @@ impl Element {
         match self {
             Short(value) => value != 0,
             Long(value) => !value.is_zero(),
-            Montgomery(value) => value != Fr::default(),
+            Montgomery(value) => value != F::default(),
         }
     }
 
@@ -173,13 +172,13 @@ impl Element {
 
     /// Applies a sum or a difference, which is the same operation in both long forms.
     #[inline]
-    fn linear(self, other: Self, operation: impl Fn(Fr, Fr) -> Fr) -> Self {
+    fn linear(self, other: Self, operation: impl Fn(F, F) -> F) -> Self {
         if matches!(self, Montgomery(_)) || matches!(other, Montgomery(_)) {
             return Montgomery(operation(self.field(), other.field()));
         }
 
         let result = operation(unconverted(self.integer()), unconverted(other.integer()));
-        Self::from_integer(U256::from_limbs(result.0.0))
+        Self::from_integer(U256::from_limbs(result.words().0))
     }
 
     /// The operator `*`.
@@ -190,12 +189,12 @@ impl Element {
             // A Montgomery product divides by R, which cancels the factor R of one operand.
             (Montgomery(a), b) | (b, Montgomery(a)) => {
                 let product = a.times(&unconverted(b.integer()));
-                Self::from_integer(U256::from_limbs(product.0.0))
+                Self::from_integer(U256::from_limbs(product.words().0))
             }
             _ => {
                 let a = self.integer();
                 let b = other.integer();
-                if a.bit_len() + b.bit_len() < BITS {
+                if a.bit_len() + b.bit_len() < Self::BITS {
                     Self::from_integer(a.wrapping_mul(b))
                 } else {
                     Montgomery(self.field().times(&other.field()))
@@ -206,7 +205,7 @@ impl Element {
 
     /// The operator `/`. As in circom, a division by 0 gives 0.
     pub(super) fn div(self, other: Self) -> Self {
-        let inverse = other.integer().inv_mod(MODULUS).unwrap_or_default();
+        let inverse = other.integer().inv_mod(Self::MODULUS).unwrap_or_default();
         self.mul(Long(inverse))
     }
 
@@ -216,7 +215,7 @@ impl Element {
         let exponent = exponent.integer();
 
         // Most exponents have a few bits, and arkworks would take longer to skip their zeros.
-        let mut power = Fr::ONE;
+        let mut power = F::ONE;
         for bit in (0..exponent.bit_len()).rev() {
             power.square_in_place();
             if exponent.bit(bit) {
@@ -257,8 +256,8 @@ impl Element {
     #[inline]
     fn shift(self, is_left: bool, bits: U256) -> Self {
         match usize::try_from(bits) {
-            Ok(bits @ ..BITS) if is_left => Self::from_bits(self.integer() << bits),
-            Ok(bits @ ..BITS) => Self::from_integer(self.integer() >> bits),
+            Ok(bits) if bits < Self::BITS && is_left => Self::from_bits(self.integer() << bits),
+            Ok(bits) if bits < Self::BITS => Self::from_integer(self.integer() >> bits),
             _ => Short(0),
         }
     }
@@ -286,12 +285,12 @@ impl Element {
     /// Compares the signed values, as the operators `<`, `<=`, `>` and `>=` do.
     #[inline]
     pub(super) fn compare(self, other: Self) -> Ordering {
-        let rank = |value: U256| (value <= LARGEST_POSITIVE, value);
+        let rank = |value: U256| (value <= Self::LARGEST_POSITIVE, value);
         rank(self.integer()).cmp(&rank(other.integer()))
     }
 }
 
-impl From<bool> for Element {
+impl<F> From<bool> for Element<F> {
     fn from(value: bool) -> Self {
         Short(value.into())
     }
@@ -299,6 +298,6 @@ impl From<bool> for Element {
 
 /// Returns the element of arkworks whose internal limbs are those of `value`.
 #[inline]
-fn unconverted(value: U256) -> Fr {
-    Fr::new_unchecked(BigInt(value.into_limbs()))
+fn unconverted<F: ScalarField>(value: U256) -> F {
+    F::from_words(BigInt(value.into_limbs()))
 }

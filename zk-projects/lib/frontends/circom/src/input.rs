@@ -15,9 +15,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::marker::PhantomData;
 
 use ark_bn254::Fr;
-use ark_ff::{BigInt, PrimeField};
+use ark_ff::BigInt;
+use curves::ScalarField;
 use ruint::aliases::U256;
 use serde::de::{Deserialize, DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use zeroize::Zeroize;
@@ -33,31 +35,31 @@ const MAX_SAFE_INTEGER: f64 = 9_007_199_254_740_991.0;
 
 /// The values of a circuit's input signals, by name. Wiped when dropped.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Inputs(BTreeMap<String, Vec<Fr>>);
+pub struct Inputs<F: ScalarField = Fr>(BTreeMap<String, Vec<F>>);
 
-impl Inputs {
+impl<F: ScalarField> Inputs<F> {
     /// Returns the signals with their values, in the order of the names.
-    pub fn iter(&self) -> impl Iterator<Item = (&str, &[Fr])> {
+    pub fn iter(&self) -> impl Iterator<Item = (&str, &[F])> {
         self.0
             .iter()
             .map(|(name, values)| (name.as_str(), values.as_slice()))
     }
 }
 
-impl FromIterator<(String, Vec<Fr>)> for Inputs {
-    fn from_iter<T: IntoIterator<Item = (String, Vec<Fr>)>>(signals: T) -> Self {
+impl<F: ScalarField> FromIterator<(String, Vec<F>)> for Inputs<F> {
+    fn from_iter<T: IntoIterator<Item = (String, Vec<F>)>>(signals: T) -> Self {
         Self(signals.into_iter().collect())
     }
 }
 
-impl Drop for Inputs {
+impl<F: ScalarField> Drop for Inputs<F> {
     fn drop(&mut self) {
         self.0.values_mut().for_each(Zeroize::zeroize);
     }
 }
 
 /// Shows only the names and the number of values: the values may be secret.
-impl fmt::Debug for Inputs {
+impl<F: ScalarField> fmt::Debug for Inputs<F> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.debug_map()
             .entries(self.iter().map(|(name, values)| (name, values.len())))
@@ -70,7 +72,8 @@ impl fmt::Debug for Inputs {
 /// # Errors
 ///
 /// [`JsonError`], which names the signal and the position in it, but contains no value.
-pub fn read_inputs(bytes: &[u8]) -> Result<Inputs, JsonError> {
+#[inline(never)]
+pub fn read_inputs_for<F: ScalarField>(bytes: &[u8]) -> Result<Inputs<F>, JsonError> {
     let inputs = read_signals(bytes)?;
     match line_with_fraction(bytes) {
         None => Ok(inputs),
@@ -80,6 +83,15 @@ pub fn read_inputs(bytes: &[u8]) -> Result<Inputs, JsonError> {
             problem: format!("expected an integer, but found a fraction at line {line}"),
         }),
     }
+}
+
+/// Like [`read_inputs_for`], for BN254.
+///
+/// # Errors
+///
+/// [`JsonError`].
+pub fn read_inputs(bytes: &[u8]) -> Result<Inputs, JsonError> {
+    read_inputs_for(bytes)
 }
 
 /// Finds a fraction in valid JSON. The parser rounds one such as `1e-400` to a whole float, so only
@@ -120,8 +132,8 @@ fn is_whole(number: &str) -> bool {
     after_point.all(|digit| digit == b'0')
 }
 
-fn read_signals(bytes: &[u8]) -> Result<Inputs, JsonError> {
-    let Ok(document) = read_document::<Input<Inputs, Inputs>>("input", bytes) else {
+fn read_signals<F: ScalarField>(bytes: &[u8]) -> Result<Inputs<F>, JsonError> {
+    let Ok(document) = read_document::<Input<Inputs<F>, Inputs<F>>>("input", bytes) else {
         return read_document("input", bytes);
     };
     let mut inputs = document.public;
@@ -138,22 +150,22 @@ fn read_signals(bytes: &[u8]) -> Result<Inputs, JsonError> {
     Ok(inputs)
 }
 
-impl<'de> Deserialize<'de> for Inputs {
+impl<'de, F: ScalarField> Deserialize<'de> for Inputs<F> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_map(Signals)
+        deserializer.deserialize_map(Signals(PhantomData))
     }
 }
 
-struct Signals;
+struct Signals<F>(PhantomData<F>);
 
-impl<'de> Visitor<'de> for Signals {
-    type Value = Inputs;
+impl<'de, F: ScalarField> Visitor<'de> for Signals<F> {
+    type Value = Inputs<F>;
 
     fn expecting(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.write_str("an object of signals")
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Inputs, A::Error> {
+    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Inputs<F>, A::Error> {
         let mut inputs = Inputs(BTreeMap::new());
         read_fields(map, "", &mut inputs)?;
         Ok(inputs)
@@ -161,10 +173,10 @@ impl<'de> Visitor<'de> for Signals {
 }
 
 /// Adds the fields of an object to `inputs`. Their names begin with `prefix`.
-fn read_fields<'de, A: MapAccess<'de>>(
+fn read_fields<'de, F: ScalarField, A: MapAccess<'de>>(
     mut map: A,
     prefix: &str,
-    inputs: &mut Inputs,
+    inputs: &mut Inputs<F>,
 ) -> Result<(), A::Error> {
     let mut seen = BTreeSet::new();
     while let Some(field) = map.next_key::<String>()? {
@@ -191,16 +203,16 @@ fn read_fields<'de, A: MapAccess<'de>>(
 }
 
 /// A place in the document. Its numbers are appended to a signal of `inputs`.
-struct Value<'a> {
+struct Value<'a, F: ScalarField> {
     signal: &'a str,
     /// The position in the signal's nested lists.
     indexes: &'a mut Vec<usize>,
-    inputs: &'a mut Inputs,
+    inputs: &'a mut Inputs<F>,
 }
 
-impl Value<'_> {
+impl<F: ScalarField> Value<'_, F> {
     /// Appends a number. Grows the vector by hand, so that the old allocation is wiped.
-    fn push(self, number: Fr) {
+    fn push(self, number: F) {
         let values = self.inputs.0.entry(self.signal.to_owned()).or_default();
         if values.len() == values.capacity() {
             let mut larger = Vec::with_capacity(2 * values.len() + 1);
@@ -212,7 +224,7 @@ impl Value<'_> {
     }
 }
 
-impl<'de> DeserializeSeed<'de> for Value<'_> {
+impl<'de, F: ScalarField> DeserializeSeed<'de> for Value<'_, F> {
     type Value = ();
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
@@ -220,7 +232,7 @@ impl<'de> DeserializeSeed<'de> for Value<'_> {
     }
 }
 
-impl<'de> Visitor<'de> for Value<'_> {
+impl<'de, F: ScalarField> Visitor<'de> for Value<'_, F> {
     type Value = ();
 
     fn expecting(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -232,12 +244,12 @@ impl<'de> Visitor<'de> for Value<'_> {
     }
 
     fn visit_u64<E: Error>(self, number: u64) -> Result<(), E> {
-        self.push(Fr::from(number));
+        self.push(F::from(number));
         Ok(())
     }
 
     fn visit_i64<E: Error>(self, number: i64) -> Result<(), E> {
-        self.push(Fr::from(number));
+        self.push(F::from(number));
         Ok(())
     }
 
@@ -257,7 +269,7 @@ impl<'de> Visitor<'de> for Value<'_> {
     fn visit_str<E: Error>(self, text: &str) -> Result<(), E> {
         let text = text.trim();
         let number = match text.strip_prefix('-') {
-            Some(magnitude) => parse_magnitude(magnitude).map(|number| -number),
+            Some(magnitude) => parse_magnitude::<F>(magnitude).map(|number| -number),
             None => parse_magnitude(text.strip_prefix('+').unwrap_or(text)),
         };
         self.push(number.map_err(E::custom)?);
@@ -305,7 +317,7 @@ impl<'de> Visitor<'de> for Value<'_> {
 }
 
 /// Parses an unsigned integer in a notation of JavaScript's `BigInt`, which snarkjs uses.
-fn parse_magnitude(text: &str) -> Result<Fr, &'static str> {
+fn parse_magnitude<F: ScalarField>(text: &str) -> Result<F, &'static str> {
     let (radix, digits) = match text.split_at_checked(2) {
         Some(("0x" | "0X", digits)) => (16, digits),
         Some(("0o" | "0O", digits)) => (8, digits),
@@ -317,6 +329,6 @@ fn parse_magnitude(text: &str) -> Result<Fr, &'static str> {
     }
 
     let integer = U256::from_str_radix(digits, radix.into()).ok();
-    let element = integer.and_then(|integer| Fr::from_bigint(BigInt(integer.into_limbs())));
+    let element = integer.and_then(|integer| F::from_bigint(BigInt(integer.into_limbs())));
     element.ok_or("the number is not below the field's modulus")
 }

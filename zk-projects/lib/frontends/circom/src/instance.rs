@@ -1,8 +1,8 @@
 //! One run of a witness generator: its instance, and the numbers in its shared memory.
 
-use ark_bn254::Fr;
-use ark_ff::{BigInt, PrimeField};
-use bn254::curve::{NUMBER_BYTES, read_plain};
+use ark_ff::{BigInt, BigInteger};
+use curves::encoding::{SCALAR_BYTES, read_plain};
+use curves::{CurveName, ScalarField};
 use wasmi::errors::{ErrorKind, InstantiationError, LinkerError};
 use wasmi::{Instance, Store, StoreLimitsBuilder, TypedFunc, WasmParams, WasmResults};
 use zeroize::Zeroize;
@@ -42,7 +42,10 @@ impl Run {
 
         let unlinkable = |error: LinkerError| CircomError::Program(error.into());
         let mut linker = linker(module).map_err(unlinkable)?;
-        native::define(&mut linker, calculator.initializers.clone()).map_err(unlinkable)?;
+        if let Some(curve) = calculator.patched_for {
+            native::define(&mut linker, curve, calculator.initializers.clone())
+                .map_err(unlinkable)?;
+        }
 
         let instance = linker.instantiate_and_start(&mut store, module);
         let instance = instance.map_err(|error| match error.kind() {
@@ -91,9 +94,24 @@ impl Run {
             .map_err(|error| run_error(error, self.limits, &self.store.data().message))
     }
 
+    /// Checks the generator's version, and returns the curve for which it was compiled.
+    pub(super) fn curve(&mut self) -> Result<CurveName, CircomError> {
+        match self.call("getVersion", ())? {
+            2 => {}
+            version => return Err(CircomError::Version(version)),
+        }
+        if self.call::<_, i32>("getFieldNumLen32", ())? != WORDS as i32 {
+            return Err(CircomError::Field);
+        }
+
+        self.call::<_, ()>("getRawPrime", ())?;
+        let prime = self.shared_number()?;
+        CurveName::with_modulus(&prime.to_bytes_le()).ok_or(CircomError::Field)
+    }
+
     /// Returns the number in the witness generator's shared memory, through which circom passes
     /// field elements.
-    pub(super) fn shared_number(&mut self) -> Result<BigInt<4>, CircomError> {
+    fn shared_number(&mut self) -> Result<BigInt<4>, CircomError> {
         let mut words = [0; WORDS];
         for (index, word) in (0_i32..).zip(&mut words) {
             let read: i32 = self.call("readSharedRWMemory", (index,))?;
@@ -104,8 +122,11 @@ impl Run {
 
     /// Writes a number to the witness generator's shared memory, through which circom passes field
     /// elements.
-    pub(super) fn set_shared_number(&mut self, number: Fr) -> Result<(), CircomError> {
-        let limbs = number.into_bigint().0;
+    pub(super) fn set_shared_number<F: ScalarField>(
+        &mut self,
+        number: F,
+    ) -> Result<(), CircomError> {
+        let limbs = number.to_integer().0;
         let words = limbs
             .iter()
             .flat_map(|limb| [*limb as u32, (limb >> 32) as u32]);
@@ -116,11 +137,11 @@ impl Run {
     }
 
     /// Appends the values of the first `count` wires to `wires`.
-    pub(super) fn read_wires(
+    pub(super) fn read_wires<F: ScalarField>(
         &mut self,
         table: Option<WireTable>,
         count: u32,
-        wires: &mut Vec<Fr>,
+        wires: &mut Vec<F>,
     ) -> Result<(), CircomError> {
         let invalid = |wire| CircomError::Damaged(format!("wire {wire} is not a field element"));
         if let Some(table) = table {
@@ -137,7 +158,7 @@ impl Run {
             get.call(&mut self.store, wire)
                 .map_err(|error| run_error(error, self.limits, ""))?;
             let bytes = self.memory().get(shared as usize..);
-            let number = bytes.and_then(|bytes| read_plain(bytes.get(..NUMBER_BYTES)?).ok());
+            let number = bytes.and_then(|bytes| read_plain(bytes.get(..SCALAR_BYTES)?).ok());
             wires.push(number.ok_or_else(|| invalid(wire))?);
         }
         Ok(())

@@ -39,13 +39,13 @@ mod sizes;
 use std::fmt;
 use std::sync::Arc;
 
-use ark_bn254::Fr;
-use ark_ff::{BigInt, PrimeField};
+use ark_ff::BigInt;
+use curves::{Curve, CurveName, Fr, ScalarField};
 use wasmi::{Engine, Module, TrapCode};
 use zeroize::Zeroizing;
 use zk_program::{Circuit, Program, WitnessError};
 
-pub use self::input::{Inputs, read_inputs};
+pub use self::input::{Inputs, read_inputs, read_inputs_for};
 pub use self::names::template_names;
 
 use self::element::ELEMENT_BYTES;
@@ -97,11 +97,22 @@ pub enum CircomError {
     /// The witness generator was written by another version of circom.
     #[error("the witness generator was compiled with circom {0}, but only version 2 is supported")]
     Version(i32),
-    /// The circuit was compiled for another field than the scalar field of BN254.
+    /// The circuit was compiled for another field than those of the supported curves.
     #[error(
-        "the circuit was compiled for another curve than BN254: pass `--prime bn128` to circom"
+        "the circuit was compiled for another curve than BN254 or BLS12-381: pass `--prime bn128` or `--prime bls12381` to circom"
     )]
     Field,
+    /// The circuit was compiled for the other curve.
+    #[error(
+        "the circuit was compiled for {found}, but must be for {expected}: pass `--prime {}` to circom",
+        expected.in_snarkjs()
+    )]
+    Curve {
+        /// The curve of the witness generator.
+        found: CurveName,
+        /// The curve of the inputs.
+        expected: CurveName,
+    },
     /// The circuit has no input signal of this name.
     #[error("{signal}: the circuit has no input signal of this name")]
     UnknownSignal {
@@ -187,7 +198,8 @@ pub struct Calculator {
     initializers: Arc<[Initializer]>,
     constants: Constants,
     wires: Option<WireTable>,
-    is_patched: bool,
+    /// The curve of the native arithmetic, unless the generator runs unchanged.
+    patched_for: Option<CurveName>,
     limits: Limits,
     /// Names of the main component's signals, if they are known.
     signals: Vec<String>,
@@ -216,7 +228,6 @@ impl Calculator {
         // If the patch fails or gives an invalid module, the original program runs, only slower.
         let patched = patch::patch(wasm)
             .and_then(|patched| Some((Module::new(&engine, &patched.wasm).ok()?, patched)));
-        let is_patched = patched.is_some();
         let (module, patched) = match patched {
             Some(patched) => patched,
             None => match Module::new(&engine, wasm) {
@@ -235,7 +246,7 @@ impl Calculator {
             initializers: patched.initializers.into(),
             constants: patched.constants,
             wires: patched.wires,
-            is_patched,
+            patched_for: patched.curve,
             limits,
             signals: Vec::new(),
             log: None,
@@ -246,7 +257,17 @@ impl Calculator {
     /// unknown, the interpreter runs that too, and takes 6 to 29 times as long.
     #[must_use]
     pub fn is_patched(&self) -> bool {
-        self.is_patched
+        self.patched_for.is_some()
+    }
+
+    /// Returns the curve for which the circuit was compiled.
+    ///
+    /// # Errors
+    ///
+    /// [`CircomError::Field`], or the generator cannot be started.
+    pub fn curve(&self) -> Result<CurveName, CircomError> {
+        self.patched_for
+            .map_or_else(|| Run::start(self)?.curve(), Ok)
     }
 
     /// Lets errors name missing inputs. `sym` is the content of the circuit's `.sym` file.
@@ -287,22 +308,26 @@ impl Calculator {
     /// # Errors
     ///
     /// [`CircomError`].
-    pub fn witness(&self, inputs: &Inputs) -> Result<Zeroizing<Vec<Fr>>, CircomError> {
+    #[inline(never)]
+    pub fn witness<F: ScalarField>(
+        &self,
+        inputs: &Inputs<F>,
+    ) -> Result<Zeroizing<Vec<F>>, CircomError> {
         let mut program = Run::start(self)?;
         let wires = self.run(&mut program, inputs);
         program.wipe();
         wires
     }
 
-    fn run(&self, program: &mut Run, inputs: &Inputs) -> Result<Zeroizing<Vec<Fr>>, CircomError> {
-        match program.call("getVersion", ())? {
-            2 => {}
-            version => return Err(CircomError::Version(version)),
-        }
-        let words: i32 = program.call("getFieldNumLen32", ())?;
-        program.call::<_, ()>("getRawPrime", ())?;
-        if words != WORDS as i32 || program.shared_number()? != Fr::MODULUS {
-            return Err(CircomError::Field);
+    fn run<F: ScalarField>(
+        &self,
+        program: &mut Run,
+        inputs: &Inputs<F>,
+    ) -> Result<Zeroizing<Vec<F>>, CircomError> {
+        let found = program.curve()?;
+        let expected = F::CURVE;
+        if found != expected {
+            return Err(CircomError::Curve { found, expected });
         }
 
         program.call::<_, ()>("init", (0_i32,))?;
@@ -317,7 +342,7 @@ impl Calculator {
         self.wires(program)
     }
 
-    fn wires(&self, program: &mut Run) -> Result<Zeroizing<Vec<Fr>>, CircomError> {
+    fn wires<F: ScalarField>(&self, program: &mut Run) -> Result<Zeroizing<Vec<F>>, CircomError> {
         let count = program
             .call::<_, i32>("getWitnessSize", ())?
             .cast_unsigned();
@@ -336,20 +361,24 @@ impl Calculator {
     }
 }
 
-impl Program for Calculator {
+impl<E: Curve> Program<E> for Calculator {
     /// Returns `None`: circom writes the constraints to another file.
-    fn circuit(&self) -> Option<&Circuit> {
+    fn circuit(&self) -> Option<&Circuit<E>> {
         None
     }
 
-    fn witness(&self, input: &[u8]) -> Result<Zeroizing<Vec<Fr>>, WitnessError> {
-        Ok(Self::witness(self, &read_inputs(input)?)?)
+    fn witness(&self, input: &[u8]) -> Result<Zeroizing<Vec<Fr<E>>>, WitnessError> {
+        Ok(Self::witness(self, &read_inputs_for(input)?)?)
     }
 }
 
 /// Checks names and numbers of values before any input is set, because the last input starts the
 /// computation.
-fn check_inputs(program: &mut Run, inputs: &Inputs, signals: &[String]) -> Result<(), CircomError> {
+fn check_inputs<F: ScalarField>(
+    program: &mut Run,
+    inputs: &Inputs<F>,
+    signals: &[String],
+) -> Result<(), CircomError> {
     let sizes = InputSizes::read(program)?;
     let mut found = 0;
     for (signal, values) in inputs.iter() {
@@ -411,6 +440,8 @@ fn number_from_words(words: [u32; WORDS]) -> BigInt<4> {
     let limb = |i: usize| u64::from(words[2 * i]) | u64::from(words[2 * i + 1]) << 32;
     BigInt([limb(0), limb(1), limb(2), limb(3)])
 }
+
+curves::compile_for_each_curve!(E => Calculator::witness::<Fr<E>>, read_inputs_for::<Fr<E>>);
 
 #[cfg(test)]
 mod tests;

@@ -4,7 +4,8 @@
 use std::cell::RefCell;
 use std::fs;
 
-use ark_ff::Field;
+use ark_bn254::Fr;
+use ark_ff::{Field, PrimeField};
 use wasm_encoder::{Encode, RawSection, SectionId};
 
 use super::*;

@@ -100,6 +100,19 @@ impl Snapshot {
         })
     }
 
+    /// Returns true if the chain has the precompiles for BLS12-381 (EIP-2537).
+    ///
+    /// # Errors
+    ///
+    /// If the chain cannot be read.
+    pub fn has_bls12_381(&self) -> Result<bool> {
+        // G1ADD of two points at infinity. An empty account would return no data.
+        let sum = self
+            .0
+            .view(Address::with_last_byte(0x0b), [0; 256].into())?;
+        Ok(sum[..] == [0; 128])
+    }
+
     /// Returns an account's balance in wei.
     pub fn balance(&self, account: Address) -> Result<U256> {
         self.0.balance(account)

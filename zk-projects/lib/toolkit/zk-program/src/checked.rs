@@ -13,6 +13,7 @@ use std::fs::{DirBuilder, File};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
 
+use proof::Curve;
 use proof::files::zkey::KeyFile;
 use proof::key::ReadError;
 
@@ -44,7 +45,7 @@ impl CheckedKeyCache {
     /// # Errors
     ///
     /// [`ReadError`] if the key must not be used.
-    pub fn check(&self, key: &KeyFile<'_>) -> Result<(), ReadError> {
+    pub fn check<E: Curve>(&self, key: &KeyFile<'_, E>) -> Result<(), ReadError> {
         let check = || {
             key.check_secrets()?;
             key.check_subgroup()

@@ -29,6 +29,7 @@ use proof::key::{KeyError, Origin, ProvingKey, ReadError};
 use proof::prove::Prover;
 use proof::statement::Range;
 use proof::verify::Verifier;
+use proof::{Curve, CurveName};
 use ptau::binary::FormatError;
 use serde::{Deserialize, Serialize};
 
@@ -188,10 +189,10 @@ impl KeyDirectory {
     /// # Errors
     ///
     /// [`KeyDirectoryError`]; nothing is overwritten.
-    pub fn write(
+    pub fn write<E: Curve>(
         &self,
-        circuit: &Circuit,
-        key: &ProvingKey,
+        circuit: &Circuit<E>,
+        key: &ProvingKey<E>,
         origin: Origin,
     ) -> Result<Manifest, KeyDirectoryError> {
         self.refuse_existing()?;
@@ -200,7 +201,7 @@ impl KeyDirectory {
 
         let mut bytes = Vec::new();
         zkey::write(key, &mut bytes).map_err(io_error(&path))?;
-        circuit.check_key(&KeyFile::parse(&bytes).map_err(invalid(&path))?, &path)?;
+        circuit.check_key(&KeyFile::parse_for(&bytes).map_err(invalid(&path))?, &path)?;
 
         fs::create_dir_all(&self.directory).map_err(io_error(&self.directory))?;
         let text = json::write_verifying_key(&key.verifying).map_err(invalid(&path))?;
@@ -224,8 +225,13 @@ impl KeyDirectory {
         Ok(manifest)
     }
 
-    /// Loads a proving key, which must belong to `circuit` if that is given. Checks that its points
-    /// are in the subgroup, unless `cache` contains them.
+    /// Returns the curve of the keys, or `None` if they are missing or damaged.
+    #[must_use]
+    pub fn curve(&self) -> Option<CurveName> {
+        proof::files::curve_of(&fs::read(self.verification_key_path()).ok()?)
+    }
+
+    /// Like [`Self::load_prover_for`], for BN254.
     ///
     /// # Errors
     ///
@@ -235,6 +241,41 @@ impl KeyDirectory {
         circuit: Option<&Circuit>,
         cache: &CheckedKeyCache,
     ) -> Result<(Prover, Manifest), KeyDirectoryError> {
+        self.load_prover_for(circuit, cache)
+    }
+
+    /// Like [`Self::load_verifier_for`], for BN254.
+    ///
+    /// # Errors
+    ///
+    /// [`KeyDirectoryError`].
+    pub fn load_verifier(
+        &self,
+        circuit: Option<&Circuit>,
+    ) -> Result<(Verifier, Manifest), KeyDirectoryError> {
+        self.load_verifier_for(circuit)
+    }
+
+    /// Like [`Self::load_manifest_for`], for BN254.
+    ///
+    /// # Errors
+    ///
+    /// [`KeyDirectoryError`].
+    pub fn load_manifest(&self, circuit: Option<&Circuit>) -> Result<Manifest, KeyDirectoryError> {
+        self.load_manifest_for(circuit)
+    }
+
+    /// Loads a proving key, which must belong to `circuit` if that is given. Checks that its points
+    /// are in the subgroup, unless `cache` contains them.
+    ///
+    /// # Errors
+    ///
+    /// [`KeyDirectoryError`].
+    pub fn load_prover_for<E: Curve>(
+        &self,
+        circuit: Option<&Circuit<E>>,
+        cache: &CheckedKeyCache,
+    ) -> Result<(Prover<E>, Manifest), KeyDirectoryError> {
         let manifest = self.read_manifest(circuit)?;
         let path = self.zkey_path(&manifest.statement);
         let bytes = fs::read(&path).map_err(io_error(&path))?;
@@ -251,14 +292,14 @@ impl KeyDirectory {
     /// # Errors
     ///
     /// [`KeyDirectoryError`].
-    pub fn load_verifier(
+    pub fn load_verifier_for<E: Curve>(
         &self,
-        circuit: Option<&Circuit>,
-    ) -> Result<(Verifier, Manifest), KeyDirectoryError> {
-        let manifest = self.load_manifest(circuit)?;
+        circuit: Option<&Circuit<E>>,
+    ) -> Result<(Verifier<E>, Manifest), KeyDirectoryError> {
+        let manifest = self.load_manifest_for(circuit)?;
         let path = self.verification_key_path();
         let bytes = read_file(&path, &manifest.verification_key)?;
-        let key = json::read_verifying_key(&bytes).map_err(invalid(&path))?;
+        let key = json::read_verifying_key_for(&bytes).map_err(invalid(&path))?;
         let inputs = manifest.public_inputs.len();
         check_equal(&path, "public inputs", &key.num_public(), &inputs)?;
 
@@ -273,17 +314,20 @@ impl KeyDirectory {
     /// # Errors
     ///
     /// [`KeyDirectoryError`].
-    pub fn load_manifest(&self, circuit: Option<&Circuit>) -> Result<Manifest, KeyDirectoryError> {
+    pub fn load_manifest_for<E: Curve>(
+        &self,
+        circuit: Option<&Circuit<E>>,
+    ) -> Result<Manifest, KeyDirectoryError> {
         let manifest = self.read_manifest(circuit)?;
         self.check_constraints(&manifest, circuit)?;
         Ok(manifest)
     }
 
     /// Compares the manifest's digest of the constraints with that of `circuit`.
-    pub(crate) fn check_constraints(
+    pub(crate) fn check_constraints<E: Curve>(
         &self,
         manifest: &Manifest,
-        circuit: Option<&Circuit>,
+        circuit: Option<&Circuit<E>>,
     ) -> Result<(), KeyDirectoryError> {
         circuit.map_or(Ok(()), |circuit| {
             let digest = &circuit.r1cs.digest();
@@ -292,9 +336,9 @@ impl KeyDirectory {
     }
 
     /// Like [`Self::load_manifest`], but without [`Self::check_constraints`].
-    pub(crate) fn read_manifest(
+    pub(crate) fn read_manifest<E: Curve>(
         &self,
-        circuit: Option<&Circuit>,
+        circuit: Option<&Circuit<E>>,
     ) -> Result<Manifest, KeyDirectoryError> {
         let path = self.manifest_path();
         let bytes = fs::read(&path).map_err(|source| match source.kind() {
@@ -306,6 +350,7 @@ impl KeyDirectory {
         })?;
         let manifest: Manifest = json::read_document("manifest", &bytes).map_err(invalid(&path))?;
         check_equal(&path, "format", &manifest.format, &FORMAT)?;
+        check_equal(&path, "curve", &self.curve().unwrap_or(E::NAME), &E::NAME)?;
 
         if let Some(circuit) = circuit {
             check_equal(&path, "statement", &manifest.statement, &circuit.name)?;

@@ -4,6 +4,8 @@ use std::io;
 use std::path::Path;
 
 use ark_std::rand::rngs::OsRng;
+use curves::Curve;
+use curves::field::Montgomery;
 use proof::digest::Digest;
 use proof::files::zkey::{KeyFile, Release};
 use proof::r1cs::R1cs;
@@ -17,13 +19,13 @@ const HASHED_AT_ONCE: usize = 4 << 20;
 impl KeyDirectory {
     /// Parses the `bytes` of the proving key. Checks that it fits the manifest and `circuit`, and
     /// makes the checks of [`CheckedKeyCache::check`].
-    pub(crate) fn checked_key<'a>(
+    pub(crate) fn checked_key<'a, E: Curve>(
         &self,
         manifest: &Manifest,
         (bytes, release): (&'a [u8], &'a Release<'a>),
-        circuit: Option<&Circuit>,
+        circuit: Option<&Circuit<E>>,
         cache: &CheckedKeyCache,
-    ) -> Result<KeyFile<'a>, KeyDirectoryError> {
+    ) -> Result<KeyFile<'a, E>, KeyDirectoryError> {
         let path = &self.zkey_path(&manifest.statement);
 
         // The manifest has SHA-256 digests, which are several times as slow as those of the cache.
@@ -33,7 +35,7 @@ impl KeyDirectory {
         }
         check_file(path, (bytes, release), &manifest.zkey, cache)?;
 
-        let key = KeyFile::parse(bytes).map_err(invalid(path))?;
+        let key = KeyFile::parse_for(bytes).map_err(invalid(path))?;
         let key = key.with_release(release);
         let contributions = &key.contributions();
         check_equal(
@@ -87,10 +89,11 @@ fn check_file(
 }
 
 /// Hashes the constraints as they are in memory, and the digest that they should have.
-fn hash_constraints(r1cs: &R1cs, expected: &Digest) -> blake3::Hash {
+#[inline(never)]
+fn hash_constraints<E: Curve>(r1cs: &R1cs<E>, expected: &Digest) -> blake3::Hash {
     let mut hasher = blake3::Hasher::new_derive_key("keyproof: digest of constraints");
     hasher.update(expected.to_string().as_bytes());
-    let sizes = (r1cs.wires, r1cs.num_public(), r1cs.constraints());
+    let sizes = (E::NAME, r1cs.wires, r1cs.num_public(), r1cs.constraints());
     let mut bytes = format!("{sizes:?}").into_bytes();
     for row in [&r1cs.a, &r1cs.b, &r1cs.c]
         .iter()
@@ -99,7 +102,13 @@ fn hash_constraints(r1cs: &R1cs, expected: &Digest) -> blake3::Hash {
         bytes.extend(row.len().to_le_bytes());
         for term in row {
             bytes.extend_from_slice(&term.wire.to_le_bytes());
-            bytes.extend_from_slice(term.coefficient.0.0.map(u64::to_le_bytes).as_flattened());
+            bytes.extend_from_slice(
+                term.coefficient
+                    .words()
+                    .0
+                    .map(u64::to_le_bytes)
+                    .as_flattened(),
+            );
         }
         // BLAKE3 is fastest for long inputs.
         if bytes.len() >= 1 << 17 {
@@ -110,14 +119,14 @@ fn hash_constraints(r1cs: &R1cs, expected: &Digest) -> blake3::Hash {
     hasher.update(&bytes).finalize()
 }
 
-impl Circuit {
+impl<E: Curve> Circuit<E> {
     /// Checks that the matrices A and B of a key are those of these constraints. `path` is the
     /// key's file, for errors.
     ///
     /// # Errors
     ///
     /// [`KeyDirectoryError::Differs`], [`KeyDirectoryError::Invalid`].
-    pub fn check_key(&self, key: &KeyFile<'_>, path: &Path) -> Result<(), KeyDirectoryError> {
+    pub fn check_key(&self, key: &KeyFile<'_, E>, path: &Path) -> Result<(), KeyDirectoryError> {
         let difference = key.difference_from(&self.r1cs, &mut OsRng);
         match difference.map_err(invalid(path))? {
             None => Ok(()),

@@ -20,3 +20,8 @@ pub use checked::CheckedKeyCache;
 pub use directory::{InvalidFile, KeyDirectory, KeyDirectoryError, Manifest, ManifestInput};
 pub use mapped::MappedFile;
 pub use program::{Circuit, Program, ProgramError, Proved, StatementProgram, WitnessError};
+
+curves::compile_for_each_curve!(E =>
+    KeyDirectory::create_insecure::<E>,
+    KeyDirectory::prove::<E>,
+);

@@ -1,11 +1,12 @@
 //! Circuits that are known only at run time, and proofs for them.
 
+use std::any::Any;
 use std::marker::PhantomData;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
+use curves::{Bn254, Curve, Fr};
 use proof::circuit::{R1csCircuit, constraints, witness};
 use proof::files::zkey::KeyFile;
 use proof::input;
@@ -24,20 +25,20 @@ use crate::{
 
 /// The constraints for which a key is created, with the names that its manifest records.
 #[derive(Debug, Clone)]
-pub struct Circuit {
+pub struct Circuit<E: Curve = Bn254> {
     /// Name of the circuit. The proving key is the file `NAME.zkey`.
     pub name: String,
     /// Name and allowed values of each public wire, in order.
     pub public_inputs: Vec<ManifestInput>,
     /// The constraints.
-    pub r1cs: R1cs,
+    pub r1cs: R1cs<E>,
 }
 
-impl Circuit {
+impl<E: Curve> Circuit<E> {
     /// Creates a circuit whose public wires have the names `input0`, `input1`, ..., and may be any
     /// field elements.
     #[must_use]
-    pub fn new(name: impl Into<String>, r1cs: R1cs) -> Self {
+    pub fn new(name: impl Into<String>, r1cs: R1cs<E>) -> Self {
         let input = |index| ManifestInput {
             name: format!("input{index}"),
             range: Range::Field,
@@ -48,7 +49,9 @@ impl Circuit {
             r1cs,
         }
     }
+}
 
+impl Circuit {
     /// Builds the circuit of a statement.
     ///
     /// # Errors
@@ -74,12 +77,12 @@ pub type WitnessError = Box<dyn std::error::Error + Send + Sync>;
 
 /// A program that computes the witnesses of one circuit, such as a statement in Rust or a compiled
 /// circom circuit.
-pub trait Program {
+pub trait Program<E: Curve = Bn254> {
     /// Returns the circuit, or `None` if the program does not contain its constraints.
     ///
     /// With the circuit, a key for other constraints is refused before proving. Without it, such a
     /// key is detected because the new proof does not verify.
-    fn circuit(&self) -> Option<&Circuit>;
+    fn circuit(&self) -> Option<&Circuit<E>>;
 
     /// Computes the values of all wires from an input document: the constant 1, the public wires,
     /// all others.
@@ -87,7 +90,7 @@ pub trait Program {
     /// # Errors
     ///
     /// If the document is malformed, or does not satisfy the circuit.
-    fn witness(&self, input: &[u8]) -> Result<Zeroizing<Vec<Fr>>, WitnessError>;
+    fn witness(&self, input: &[u8]) -> Result<Zeroizing<Vec<Fr<E>>>, WitnessError>;
 }
 
 /// The statement `S` as a [`Program`]. Its input is a document of [`proof::input`].
@@ -116,7 +119,7 @@ impl<S: R1csCircuit> Program for StatementProgram<S> {
         Some(&self.circuit)
     }
 
-    fn witness(&self, input: &[u8]) -> Result<Zeroizing<Vec<Fr>>, WitnessError> {
+    fn witness(&self, input: &[u8]) -> Result<Zeroizing<Vec<Fr<Bn254>>>, WitnessError> {
         let input = input::read::<S>(input).map_err(|error| format!("input: {error}"))?;
         Ok(Zeroizing::new(witness::<S>(&input.public, &input.private)?))
     }
@@ -144,11 +147,11 @@ pub enum ProgramError {
 
 /// A verified proof, with the time of each step.
 #[derive(Debug)]
-pub struct Proved {
+pub struct Proved<E: Curve = Bn254> {
     /// The proof.
-    pub proof: Proof,
+    pub proof: Proof<E>,
     /// The values of the public wires.
-    pub public: Vec<Fr>,
+    pub public: Vec<Fr<E>>,
     /// The manifest of the key.
     pub manifest: Manifest,
     /// Time to compute the witness.
@@ -166,7 +169,11 @@ impl KeyDirectory {
     /// # Errors
     ///
     /// [`ProgramError::Setup`], [`ProgramError::Keys`]; nothing is overwritten.
-    pub fn create_insecure(&self, circuit: &Circuit) -> Result<Manifest, ProgramError> {
+    #[inline(never)]
+    pub fn create_insecure<E: Curve>(
+        &self,
+        circuit: &Circuit<E>,
+    ) -> Result<Manifest, ProgramError> {
         self.refuse_existing()?;
         let key = insecure_setup(&circuit.r1cs, &mut OsRng)?;
         Ok(self.write(circuit, &key, Origin::Insecure)?)
@@ -179,13 +186,14 @@ impl KeyDirectory {
     /// # Errors
     ///
     /// [`ProgramError`].
-    pub fn prove(
+    #[inline(never)]
+    pub fn prove<E: Curve>(
         &self,
-        program: &dyn Program,
+        program: &dyn Program<E>,
         input: &[u8],
         backend: Backend,
         cache: &CheckedKeyCache,
-    ) -> Result<Proved, ProgramError> {
+    ) -> Result<Proved<E>, ProgramError> {
         let began = Instant::now();
         let circuit = program.circuit();
         let manifest = self.read_manifest(circuit)?;
@@ -228,12 +236,26 @@ impl KeyDirectory {
 }
 
 /// Creates a proof with a key whose points are in the subgroup.
-fn prove_once(key: KeyFile<'_>, wires: &[Fr], backend: Backend) -> Result<Proof, ProveError> {
+fn prove_once<E: Curve>(
+    key: KeyFile<'_, E>,
+    wires: &[Fr<E>],
+    backend: Backend,
+) -> Result<Proof<E>, ProveError> {
     if backend == Backend::Keyproof {
         return prove_from_file(&key, wires, &mut OsRng);
     }
 
     let key = key.load().map_err(ReadError::from)?;
     let prover = Prover::with_subgroup_checked(key).map_err(ReadError::from)?;
-    prover.with_backend(backend).prove(wires, &mut OsRng)
+    let prover = cast::<Prover>(prover)?.with_backend(backend);
+    cast::<Prover<E>>(prover)?.prove(wires, &mut OsRng)
+}
+
+/// Returns a prover as the type `T`. This fails unless both are for BN254.
+fn cast<T: Any>(prover: impl Any) -> Result<T, ProveError> {
+    let prover: Box<dyn Any> = Box::new(prover);
+    prover
+        .downcast()
+        .map(|prover| *prover)
+        .or(Err(ProveError::NoBackend))
 }

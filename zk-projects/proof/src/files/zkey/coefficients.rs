@@ -2,13 +2,10 @@
 
 use std::io::{self, Write};
 
-use ark_bn254::Fr;
-use bn254::curve::{
-    DOUBLED_SCALE, INVERSE_DOUBLED_SCALE, NUMBER_BYTES, read_doubled_montgomery,
-    write_doubled_montgomery,
-};
-use bn254::fft::Rows;
-use bn254::field::Arithmetic;
+use curves::encoding::{SCALAR_BYTES, read_doubled_montgomery, write_doubled_montgomery};
+use curves::fft::Rows;
+use curves::field::{Arithmetic, Montgomery};
+use curves::{Curve, Fr, ScalarField};
 use ptau::binary::{Cursor, FormatError, List, Writer};
 use rayon::prelude::*;
 
@@ -18,7 +15,7 @@ use crate::key::product::{MatrixProduct, TERMS_PER_TASK};
 use crate::key::{Coefficient, KeyError, MatrixName, ReadError};
 
 /// Size of a coefficient in bytes: matrix, constraint, wire, value.
-const COEFFICIENT_BYTES: usize = 3 * 4 + NUMBER_BYTES;
+const COEFFICIENT_BYTES: usize = 3 * 4 + SCALAR_BYTES;
 
 /// Returns the coefficients of a section, which are not read yet.
 pub(super) fn list(mut section: Cursor<'_>) -> Result<List<'_>, FormatError> {
@@ -27,27 +24,30 @@ pub(super) fn list(mut section: Cursor<'_>) -> Result<List<'_>, FormatError> {
 }
 
 /// Reads all coefficients of a list.
-pub(super) fn read(list: &List<'_>, header: &Header) -> Result<Vec<Coefficient>, FormatError> {
+pub(super) fn read<E: Curve>(
+    list: &List<'_>,
+    header: &Header<E>,
+) -> Result<Vec<Coefficient<Fr<E>>>, FormatError> {
     list.read(|cursor| {
         let at = cursor.offset();
         let mut term = decode(cursor.take(COEFFICIENT_BYTES)?, at, header)?;
-        term.value = term.value.times(&INVERSE_DOUBLED_SCALE);
+        term.value = term.value.times(&Fr::<E>::INVERSE_RADIX);
         Ok(term)
     })
 }
 
 /// The matrices of a key, which end with the rows of the public inputs.
-pub(super) struct Matrices<'a> {
-    header: &'a Header,
+pub(super) struct Matrices<'a, E: Curve> {
+    header: &'a Header<E>,
     of_circuit: List<'a>,
     /// The coefficients that the setup added for the constant 1 and the public inputs.
-    added: Vec<Coefficient>,
+    added: Vec<Coefficient<Fr<E>>>,
     /// The rows of `added`.
     public_rows: PublicRows,
 }
 
-impl<'a> Matrices<'a> {
-    pub(super) fn new(mut list: List<'a>, header: &'a Header) -> Result<Self, ReadError> {
+impl<'a, E: Curve> Matrices<'a, E> {
+    pub(super) fn new(mut list: List<'a>, header: &'a Header<E>) -> Result<Self, ReadError> {
         let public = header.public as usize;
         let of_circuit = list.take(list.count().saturating_sub(public + 1));
         let added = read(&list, header)?;
@@ -66,7 +66,11 @@ impl<'a> Matrices<'a> {
     }
 
     /// Checks each coefficient, and multiplies the matrices by the wires, on all cores.
-    pub(super) fn multiply(&self, wires: &[Fr], release: &Release<'_>) -> Result<Rows, ReadError> {
+    pub(super) fn multiply(
+        &self,
+        wires: &[Fr<E>],
+        release: &Release<'_>,
+    ) -> Result<Rows<Fr<E>>, ReadError> {
         let product = MatrixProduct::new(self.header.domain_size, wires);
         let add_part = |part: &List<'_>| {
             let offsets = (part.range().start as u64..).step_by(COEFFICIENT_BYTES);
@@ -86,17 +90,21 @@ impl<'a> Matrices<'a> {
         error.map_or(Ok::<(), ReadError>(()), Err)?;
 
         product.add(self.added.iter().map(|term| {
-            let value = term.value.times(&DOUBLED_SCALE);
+            let value = term.value.times(&Fr::<E>::RADIX);
             Ok(Coefficient { value, ..*term })
         }))?;
-        Ok(product.finish(DOUBLED_SCALE))
+        Ok(product.finish(Fr::<E>::RADIX))
     }
 }
 
-/// Decodes the coefficient at the offset `at`. Its value is multiplied by [`DOUBLED_SCALE`].
+/// Decodes the coefficient at the offset `at`. Its value is multiplied by [`Montgomery::RADIX`].
 #[inline(always)]
-fn decode(bytes: &[u8], at: u64, header: &Header) -> Result<Coefficient, FormatError> {
-    let (numbers, value) = bytes.split_at(COEFFICIENT_BYTES - NUMBER_BYTES);
+fn decode<E: Curve>(
+    bytes: &[u8],
+    at: u64,
+    header: &Header<E>,
+) -> Result<Coefficient<Fr<E>>, FormatError> {
+    let (numbers, value) = bytes.split_at(COEFFICIENT_BYTES - SCALAR_BYTES);
     let number = |index: usize| u32::from_le_bytes(numbers.as_chunks().0[index]);
     let (matrix, constraint, wire) = (number(0), number(1), number(2));
     let (size, wires) = (header.domain_size, header.wires);
@@ -129,9 +137,9 @@ fn decode(bytes: &[u8], at: u64, header: &Header) -> Result<Coefficient, FormatE
 /// Number of coefficients encoded at a time.
 const CHUNK: usize = 1 << 12;
 
-pub(super) fn write(
+pub(super) fn write<F: ScalarField>(
     writer: &mut Writer<impl Write>,
-    coefficients: &[Coefficient],
+    coefficients: &[Coefficient<F>],
 ) -> io::Result<()> {
     let count = u32::try_from(coefficients.len()).expect("fewer than 2^32 coefficients");
     let section = writer.begin(

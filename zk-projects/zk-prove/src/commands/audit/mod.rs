@@ -29,11 +29,12 @@ use self::review::{Accepted, SourceMap};
 use self::sources::{Sources, is_circom};
 use super::CommandStatus;
 use crate::error::CliError;
-use crate::formats::{read_labelled_r1cs, read_names, read_witness};
+use crate::formats::{curve_of, read_labelled_r1cs, read_names, read_witness};
 use crate::output::{self, Output};
 use crate::paths;
 use crate::progress::Bar;
 use crate::source::{self, Source};
+use curves::CurveName;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -401,6 +402,10 @@ fn audit(
 
 fn audit_r1cs(path: &Path, job: &Job<'_>) -> Result<Report, CliError> {
     let arguments = job.arguments;
+    if curve_of(&[path]) != CurveName::Bn254 {
+        let problem = "the audit's rules are for BN254 only: compile the circuit with `--prime bn128`. Their findings then hold for that field";
+        return Err(application::Error::file(path)(problem).into());
+    }
     let (circuit, labels) = read_labelled_r1cs(path)?;
     let usual_input = job.path.with_extension("input.json");
     let witness = match (&arguments.input, &arguments.wtns) {

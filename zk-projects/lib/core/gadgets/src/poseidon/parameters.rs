@@ -18,7 +18,7 @@
 
 use ark_bn254::Fr;
 use ark_ff::AdditiveGroup;
-use bn254::field::Arithmetic;
+use curves::field::Arithmetic;
 
 use super::grain::Grain;
 

@@ -14,7 +14,7 @@
 //! # How it is fast
 //!
 //! A file of size 2^14 takes about 800,000 multiplications in G1 and 200,000 in G2, which are
-//! almost all of the work. Three things make them faster: [`bn254::multiply`] splits each number
+//! almost all of the work. Three things make them faster: [`curves::multiply`] splits each number
 //! into halves, multiplications by one are left out, and the division by n is done once
 //! for the largest domain. For a smaller domain, the divided points are doubled.
 //!
@@ -22,19 +22,18 @@
 
 use std::io::{self, Write};
 
-use ark_bn254::Fr;
 use ark_ec::short_weierstrass::{Affine, Projective};
 use ark_ec::{AdditiveGroup, AffineRepr, CurveGroup};
-use ark_ff::{FftField, Field};
+use ark_ff::Field;
 use rayon::prelude::*;
 
 use crate::binary::FormatError;
 use crate::ceremony::Progress;
 use crate::elements::write_points;
 use crate::{List, Ptau};
-use bn254::Curve;
-use bn254::curve::Point;
-use bn254::multiply::Factor;
+use curves::fft::root_of_unity;
+use curves::multiply::Factor;
+use curves::{Curve, Group};
 
 /// An error from [`prepare`].
 #[derive(Debug, thiserror::Error)]
@@ -56,26 +55,24 @@ pub enum PrepareError {
 /// # Errors
 ///
 /// [`PrepareError`].
-pub fn prepare(
-    ptau: &Ptau<'_>,
+#[inline(never)]
+pub fn prepare<E: Curve>(
+    ptau: &Ptau<'_, E>,
     out: &mut dyn Write,
     progress: &dyn Progress,
 ) -> Result<(), PrepareError> {
     ptau.write_prepared(out, |list, out| match list {
-        List::TauG2 => write_list::<ark_bn254::g2::Config>(ptau, list, out, progress),
-        _ => write_list::<ark_bn254::g1::Config>(ptau, list, out, progress),
+        List::TauG2 => write_list::<E, E::Group2>(ptau, list, out, progress),
+        _ => write_list::<E, E::Group1>(ptau, list, out, progress),
     })
 }
 
-fn write_list<C: Curve>(
-    ptau: &Ptau<'_>,
+fn write_list<E: Curve, C: Group>(
+    ptau: &Ptau<'_, E>,
     list: List,
     out: &mut impl Write,
     progress: &dyn Progress,
-) -> Result<(), PrepareError>
-where
-    Affine<C>: Point,
-{
+) -> Result<(), PrepareError> {
     let step = match list {
         List::TauG1 => "preparing tau in G1",
         List::TauG2 => "preparing tau in G2",
@@ -97,7 +94,7 @@ where
 }
 
 /// The data from which the Lagrange points of one list are computed, for domains of all sizes.
-struct Transform<C: Curve> {
+struct Transform<C: Group> {
     largest_log2: u32,
     /// The powers, each divided by the size of the largest domain. In G1, this domain needs one
     /// more power of tau than the file has, so the list is padded with the identity.
@@ -107,20 +104,20 @@ struct Transform<C: Curve> {
     factors: Vec<Factor>,
 }
 
-impl<C: Curve> Transform<C> {
+impl<C: Group> Transform<C> {
     fn new(largest_log2: u32, powers: &[Affine<C>]) -> Self {
         let size = 1_u64 << largest_log2;
-        let inverse = |number: Fr| {
+        let inverse = |number: C::ScalarField| {
             number
                 .inverse()
                 .expect("neither a root of unity nor 2^k is zero")
         };
 
-        let root = Fr::get_root_of_unity(size).expect("sizes are at most 2^28");
+        let root = root_of_unity(size as usize);
         let inverse_root = inverse(root);
         let factors = (0..size / 2).into_par_iter();
 
-        let inverse_size = Factor::new::<C>(inverse(Fr::from(size)));
+        let inverse_size = Factor::new::<C>(inverse(size.into()));
         let pairs: Vec<_> = powers.iter().map(|power| (inverse_size, *power)).collect();
         Self {
             largest_log2,
@@ -171,7 +168,7 @@ impl<C: Curve> Transform<C> {
 
 #[cfg(test)]
 mod tests {
-    use ark_bn254::{G1Projective, g1};
+    use ark_bn254::{Fr, G1Projective, g1};
     use ark_ec::PrimeGroup;
     use ark_ec::scalar_mul::ScalarMul;
     use ark_ff::UniformRand;

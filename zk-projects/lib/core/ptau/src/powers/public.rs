@@ -1,23 +1,25 @@
-//! Recognises the published files of the Perpetual Powers of Tau.
+//! Recognises the published files of public ceremonies.
 
 use blake2::{Blake2b512, Digest};
+use curves::Curve;
 
 use crate::Ptau;
 
 /// The BLAKE2b hash and the name of each file, in the format of `b2sum`. The hashes are those in
-/// the README of snarkjs 0.7.6. The files have 54 contributions and a beacon.
+/// the README of snarkjs 0.8.1. The files for BN254 are from the Perpetual Powers of Tau, with 54
+/// contributions and a beacon. Those for BLS12-381 have 8 contributions.
 const FILES: &str = include_str!("../../public-powers.txt");
 
-/// The ceremony has 2^28 powers, and each file is a prefix of them.
+/// Each ceremony has 2^28 powers, and each file is a prefix of them.
 const CEREMONY_POWER: u32 = 28;
 
 /// Returns the published name of the `.ptau` file with the content `bytes`, or `None` if it is not
-/// one of the files that the Hermez project has prepared from the Perpetual Powers of Tau.
+/// one of the prepared files that the guide of snarkjs lists.
 ///
 /// Verification alone cannot tell them from a file whose only contributor has kept the secrets.
 #[must_use]
-pub fn public_name(bytes: &[u8]) -> Option<&'static str> {
-    if Ptau::parse(bytes).ok()?.ceremony_power() != CEREMONY_POWER {
+pub fn public_name<E: Curve>(bytes: &[u8]) -> Option<&'static str> {
+    if Ptau::<E>::parse(bytes).ok()?.ceremony_power() != CEREMONY_POWER {
         return None;
     }
     name_in(FILES, bytes)

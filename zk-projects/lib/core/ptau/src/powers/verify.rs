@@ -16,11 +16,9 @@
 //! A check for each point would be too slow, so steps 3 and 5 check a random linear combination of
 //! each list. A wrong point almost certainly makes the combination wrong.
 
-use ark_bn254::{Fr, G1Affine, G2Affine};
 use ark_ec::short_weierstrass::Affine;
 use ark_ec::{AffineRepr, CurveGroup};
 use ark_ff::{AdditiveGroup, Field};
-use ark_poly::{EvaluationDomain, Radix2EvaluationDomain};
 use rand_chacha::rand_core::CryptoRngCore;
 
 use super::contribute::{
@@ -32,9 +30,10 @@ use crate::ceremony::{CeremonyError, Progress, beacon_secrets};
 use crate::ratio::{have_small_ratio, same_ratio, weights};
 use crate::source::Source;
 use crate::{List, Powers, PowersContribution, Ptau, SecretProof};
-use bn254::Curve;
-use bn254::curve::Point;
-use bn254::msm::msm;
+use curves::encoding::Point;
+use curves::fft::{evaluate, root_of_unity};
+use curves::msm::msm;
+use curves::{Curve, Fr, G1Affine, G2Affine, Group};
 
 /// Reasons why powers of tau fail verification.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -77,7 +76,7 @@ pub enum InvalidPowers {
         /// The list with the wrong ratio.
         list: List,
     },
-    /// A point of G2 is on the curve, but not in the subgroup of prime order.
+    /// A point is on the curve, but not in the subgroup of prime order.
     #[error("{list:?} has a point that is not in the subgroup of prime order")]
     Subgroup {
         /// The list that contains the point.
@@ -114,7 +113,7 @@ pub enum Secret {
 impl Secret {
     const ALL: [Self; 3] = [Self::Tau, Self::Alpha, Self::Beta];
 
-    fn proof(self, contribution: &PowersContribution) -> &SecretProof {
+    fn proof<E: Curve>(self, contribution: &PowersContribution<E>) -> &SecretProof<E> {
         match self {
             Self::Tau => &contribution.tau,
             Self::Alpha => &contribution.alpha,
@@ -126,8 +125,8 @@ impl Secret {
 /// Reasons why a contribution to powers of tau is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PowersProblem {
-    /// A point of G2 is on the curve, but not in the subgroup of prime order.
-    #[error("a point of G2 is not in the subgroup of prime order")]
+    /// A point is on the curve, but not in the subgroup of prime order.
+    #[error("a point is not in the subgroup of prime order")]
     Subgroup,
     /// The contributor did not prove knowledge of the secret.
     #[error("the contributor's proof of knowledge of {0:?} is invalid")]
@@ -163,8 +162,9 @@ pub enum PowersProblem {
 /// # Errors
 ///
 /// The first error that is found.
-pub fn verify(
-    ptau: &Ptau<'_>,
+#[inline(never)]
+pub fn verify<E: Curve>(
+    ptau: &Ptau<'_, E>,
     random: &mut dyn CryptoRngCore,
     progress: &dyn Progress,
 ) -> Result<(), InvalidPowers> {
@@ -215,7 +215,8 @@ pub fn verify(
 ///
 /// [`InvalidPowers::NoContribution`], [`InvalidPowers::OnlyBeacons`],
 /// [`InvalidPowers::KnownSecret`], or an invalid point.
-pub fn check_secrets(ptau: &Ptau<'_>, domain_log2: u32) -> Result<(), InvalidPowers> {
+#[inline(never)]
+pub fn check_secrets<E: Curve>(ptau: &Ptau<'_, E>, domain_log2: u32) -> Result<(), InvalidPowers> {
     let contributions = ptau.contributions();
     if contributions.is_empty() {
         return Err(InvalidPowers::NoContribution);
@@ -225,15 +226,15 @@ pub fn check_secrets(ptau: &Ptau<'_>, domain_log2: u32) -> Result<(), InvalidPow
     }
 
     let count = List::TauG1.powers(domain_log2.clamp(1, ptau.power()));
-    let powers: Vec<G1Affine> = ptau.points(List::TauG1, 1, count - 1)?;
-    let one = G1Affine::generator();
+    let powers: Vec<G1Affine<E>> = ptau.points(List::TauG1, 1, count - 1)?;
+    let one = G1Affine::<E>::generator();
     // If a power of tau is 1 or -1, tau is one of a few roots of unity.
     if powers.iter().any(|power| power.x() == one.x()) {
         return Err(InvalidPowers::KnownSecret(Secret::Tau));
     }
 
     // Compare each secret with 1 and with the secrets before it.
-    let first = |list| Ok::<G1Affine, FormatError>(ptau.points(list, 0, 1)?[0]);
+    let first = |list| Ok::<G1Affine<E>, FormatError>(ptau.points(list, 0, 1)?[0]);
     let points = [
         one,
         powers[0],
@@ -252,9 +253,9 @@ pub fn check_secrets(ptau: &Ptau<'_>, domain_log2: u32) -> Result<(), InvalidPow
 }
 
 /// Checks that all points follow from the secrets after the contribution `last`.
-fn verify_lists(
-    powers: &Powers,
-    last: &PowersContribution,
+fn verify_lists<E: Curve>(
+    powers: &Powers<E>,
+    last: &PowersContribution<E>,
     random: &mut dyn CryptoRngCore,
     progress: &dyn Progress,
 ) -> Result<(), InvalidPowers> {
@@ -272,17 +273,17 @@ fn verify_lists(
 
 /// tau, alpha and beta as points before a contribution, and the challenge for the contribution's
 /// proofs.
-struct CeremonyState {
-    tau_g1: G1Affine,
-    tau_g2: G2Affine,
-    alpha_g1: G1Affine,
-    beta_g1: G1Affine,
-    beta_g2: G2Affine,
+struct CeremonyState<E: Curve> {
+    tau_g1: G1Affine<E>,
+    tau_g2: G2Affine<E>,
+    alpha_g1: G1Affine<E>,
+    beta_g1: G1Affine<E>,
+    beta_g2: G2Affine<E>,
     challenge: [u8; 64],
 }
 
-impl CeremonyState {
-    fn after(after: &PowersContribution) -> Self {
+impl<E: Curve> CeremonyState<E> {
+    fn after(after: &PowersContribution<E>) -> Self {
         Self {
             tau_g1: after.tau_g1,
             tau_g2: after.tau_g2,
@@ -294,29 +295,32 @@ impl CeremonyState {
     }
 
     fn first(ceremony_power: u32) -> Self {
-        let g1 = G1Affine::generator();
-        let g2 = G2Affine::generator();
+        let g1 = G1Affine::<E>::generator();
+        let g2 = G2Affine::<E>::generator();
         Self {
             tau_g1: g1,
             tau_g2: g2,
             alpha_g1: g1,
             beta_g1: g1,
             beta_g2: g2,
-            challenge: first_challenge(ceremony_power),
+            challenge: first_challenge::<E>(ceremony_power),
         }
     }
 }
 
 /// Checks that the contribution `after` follows from the secrets and the challenge in `before`.
 /// Returns the secrets, as points, and the challenge after this contribution.
-fn verify_contribution(
-    before: &CeremonyState,
-    after: &PowersContribution,
+fn verify_contribution<E: Curve>(
+    before: &CeremonyState<E>,
+    after: &PowersContribution<E>,
     progress: &dyn Progress,
-) -> Result<CeremonyState, PowersProblem> {
-    let spx = Secret::ALL.map(|secret| secret.proof(after).g2_spx);
-    let mut g2 = spx.iter().chain([&after.tau_g2, &after.beta_g2]);
-    if !g2.all(Point::in_subgroup) {
+) -> Result<CeremonyState<E>, PowersProblem> {
+    let proofs = Secret::ALL.map(|secret| secret.proof(after));
+    let g1 = proofs.iter().flat_map(|proof| [proof.g1_s, proof.g1_sx]);
+    let mut g1 = g1.chain([after.tau_g1, after.alpha_g1, after.beta_g1]);
+    let g2 = proofs.iter().map(|proof| proof.g2_spx);
+    let mut g2 = g2.chain([after.tau_g2, after.beta_g2]);
+    if !g1.all(|point| point.in_subgroup()) || !g2.all(|point| point.in_subgroup()) {
         return Err(PowersProblem::Subgroup);
     }
     verify_beacon(after, progress)?;
@@ -330,12 +334,12 @@ fn verify_contribution(
     ];
     for (tag, (secret, g1_before, g1_after)) in (0..).zip(updates) {
         let proof = secret.proof(after);
-        let g2_sp = proof_point(tag, &before.challenge, proof.g1_s, proof.g1_sx);
+        let g2_sp = proof_point::<E>(tag, &before.challenge, proof.g1_s, proof.g1_sx);
         let ratio_g2 = (g2_sp, proof.g2_spx);
-        if !same_ratio((proof.g1_s, proof.g1_sx), ratio_g2) {
+        if !same_ratio::<E>((proof.g1_s, proof.g1_sx), ratio_g2) {
             return Err(PowersProblem::Proof(secret));
         }
-        if !same_ratio((g1_before, g1_after), ratio_g2) {
+        if !same_ratio::<E>((g1_before, g1_after), ratio_g2) {
             return Err(PowersProblem::G1(secret));
         }
     }
@@ -346,7 +350,7 @@ fn verify_contribution(
         (Secret::Beta, before.beta_g2, after.beta_g2),
     ] {
         let proof = secret.proof(after);
-        if !same_ratio((proof.g1_s, proof.g1_sx), (g2_before, g2_after)) {
+        if !same_ratio::<E>((proof.g1_s, proof.g1_sx), (g2_before, g2_after)) {
             return Err(PowersProblem::G2(secret));
         }
     }
@@ -359,8 +363,8 @@ fn verify_contribution(
 
 /// Checks that a beacon's secrets follow from its value. Compares only points of G1, because the
 /// proofs of knowledge cover the points of G2.
-fn verify_beacon(
-    contribution: &PowersContribution,
+fn verify_beacon<E: Curve>(
+    contribution: &PowersContribution<E>,
     progress: &dyn Progress,
 ) -> Result<(), PowersProblem> {
     let Source::Beacon {
@@ -372,7 +376,7 @@ fn verify_beacon(
         return Ok(());
     };
 
-    let (secrets, points) = beacon_secrets::<3>(value, *iterations_log2, progress)?;
+    let (secrets, points) = beacon_secrets::<E, 3>(value, *iterations_log2, progress)?;
     for ((secret, number), point) in Secret::ALL.into_iter().zip(secrets).zip(points) {
         let proof = secret.proof(contribution);
         if proof.g1_s != point || proof.g1_sx != point * *number {
@@ -384,10 +388,10 @@ fn verify_beacon(
 
 /// Checks that the hashes of the last contribution match the file's points. Skips a truncated file,
 /// which lacks some of the hashed points.
-fn verify_hashes(
+fn verify_hashes<E: Curve>(
     challenge: &[u8; 64],
-    powers: &Powers,
-    last: &PowersContribution,
+    powers: &Powers<E>,
+    last: &PowersContribution<E>,
 ) -> Result<(), InvalidPowers> {
     if powers.power != powers.ceremony_power {
         return Ok(());
@@ -409,14 +413,14 @@ fn verify_hashes(
 
 /// Checks that a list begins with the secrets after the last contribution, and that the ratio of
 /// neighbouring points is tau.
-fn verify_list(
+fn verify_list<E: Curve>(
     list: List,
-    powers: &Powers,
-    last: &PowersContribution,
+    powers: &Powers<E>,
+    last: &PowersContribution<E>,
     random: &mut dyn CryptoRngCore,
 ) -> Result<(), InvalidPowers> {
-    let one_g1 = G1Affine::generator();
-    let one_g2 = G2Affine::generator();
+    let one_g1 = G1Affine::<E>::generator();
+    let one_g2 = G2Affine::<E>::generator();
     let begins_correctly = match list {
         List::TauG1 => powers.tau_g1[..2] == [one_g1, last.tau_g1],
         List::TauG2 => powers.tau_g2[..2] == [one_g2, last.tau_g2],
@@ -427,17 +431,24 @@ fn verify_list(
         return Err(InvalidPowers::Beginning { list });
     }
 
-    if list == List::TauG2 && Point::find_non_subgroup_point(&powers.tau_g2).is_some() {
+    // A pairing would not notice a part of small order in G1.
+    let outside = match list {
+        List::TauG1 => Point::find_non_subgroup_point(&powers.tau_g1),
+        List::TauG2 => Point::find_non_subgroup_point(&powers.tau_g2),
+        List::AlphaTauG1 => Point::find_non_subgroup_point(&powers.alpha_tau_g1),
+        List::BetaTauG1 => Point::find_non_subgroup_point(&powers.beta_tau_g1),
+    };
+    if outside.is_some() {
         return Err(InvalidPowers::Subgroup { list });
     }
 
     let by_tau_g1 = (one_g1, last.tau_g1);
     let by_tau_g2 = (one_g2, last.tau_g2);
     let are_powers = match list {
-        List::TauG1 => same_ratio(shifted_sums(&powers.tau_g1, random), by_tau_g2),
-        List::TauG2 => same_ratio(by_tau_g1, shifted_sums(&powers.tau_g2, random)),
-        List::AlphaTauG1 => same_ratio(shifted_sums(&powers.alpha_tau_g1, random), by_tau_g2),
-        List::BetaTauG1 => same_ratio(shifted_sums(&powers.beta_tau_g1, random), by_tau_g2),
+        List::TauG1 => same_ratio::<E>(shifted_sums(&powers.tau_g1, random), by_tau_g2),
+        List::TauG2 => same_ratio::<E>(by_tau_g1, shifted_sums(&powers.tau_g2, random)),
+        List::AlphaTauG1 => same_ratio::<E>(shifted_sums(&powers.alpha_tau_g1, random), by_tau_g2),
+        List::BetaTauG1 => same_ratio::<E>(shifted_sums(&powers.beta_tau_g1, random), by_tau_g2),
     };
     if !are_powers {
         return Err(InvalidPowers::NotPowers { list });
@@ -447,7 +458,7 @@ fn verify_list(
 
 /// Returns two sums with the same random factors: one over all points except the last, one over all
 /// points except the first. In a list of powers of tau, the ratio of the two sums is tau.
-fn shifted_sums<C: Curve>(
+fn shifted_sums<C: Group>(
     points: &[Affine<C>],
     random: &mut dyn CryptoRngCore,
 ) -> (Affine<C>, Affine<C>) {
@@ -460,25 +471,25 @@ fn shifted_sums<C: Curve>(
 /// That domain needs one more power than the file has. snarkjs uses the identity for it, or the
 /// true power if the file was truncated from a larger ceremony. Any other value is refused, because
 /// it would let an attacker change the public inputs of a proof.
-fn next_power(
-    ptau: &Ptau<'_>,
-    powers: &[G1Affine],
-    last: &PowersContribution,
-) -> Result<G1Affine, InvalidPowers> {
+fn next_power<E: Curve>(
+    ptau: &Ptau<'_, E>,
+    powers: &[G1Affine<E>],
+    last: &PowersContribution<E>,
+) -> Result<G1Affine<E>, InvalidPowers> {
     let list = List::TauG1;
-    let points = ptau.lagrange::<G1Affine>(list, list.largest_domain(ptau.power()))?;
-    let domain = Radix2EvaluationDomain::<Fr>::new(points.len()).expect("domains are at most 2^28");
+    let points = ptau.lagrange::<G1Affine<E>>(list, list.largest_domain(ptau.power()))?;
+    let inverse_root = Fr::<E>::ONE / root_of_unity::<Fr<E>>(points.len());
 
     // Interpolate X^(n-1) at tau. On a domain of size n with generator w, its value at w^i is w^-i,
     // so tau^(n-1) is the sum of w^-i * L_i(tau).
-    let values: Vec<Fr> =
-        std::iter::successors(Some(Fr::ONE), |value| Some(*value * domain.group_gen_inv))
+    let values: Vec<Fr<E>> =
+        std::iter::successors(Some(Fr::<E>::ONE), |value| Some(*value * inverse_root))
             .take(points.len())
             .collect();
     let next = msm(&points, &values).into_affine();
 
-    let by_tau = (G2Affine::generator(), last.tau_g2);
-    if next.is_zero() || same_ratio((powers[powers.len() - 1], next), by_tau) {
+    let by_tau = (G2Affine::<E>::generator(), last.tau_g2);
+    if next.is_zero() || same_ratio::<E>((powers[powers.len() - 1], next), by_tau) {
         Ok(next)
     } else {
         Err(InvalidPowers::Lagrange { list })
@@ -487,30 +498,26 @@ fn next_power(
 
 /// Checks the Lagrange points of all domains. Evaluates random polynomials at tau twice, from the
 /// powers and from the Lagrange points, and compares the results.
-fn verify_lagrange<C: Curve>(
-    ptau: &Ptau<'_>,
+fn verify_lagrange<E: Curve, C: Group<ScalarField = Fr<E>>>(
+    ptau: &Ptau<'_, E>,
     list: List,
     powers: &[Affine<C>],
     random: &mut dyn CryptoRngCore,
-) -> Result<(), InvalidPowers>
-where
-    Affine<C>: Point,
-{
+) -> Result<(), InvalidPowers> {
     // For a polynomial f with coefficients c_j, f(tau) is both the sum of c_j * tau^j and the sum
     // of f(w^i) * L_i(tau). The FFT gives the values f(w^i). Each domain gets its own f, and the
     // equations of all domains are added up.
-    let mut power_weights = vec![Fr::ZERO; powers.len()];
+    let mut power_weights = vec![Fr::<E>::ZERO; powers.len()];
     let mut lagrange_weights = Vec::with_capacity(list.lagrange(ptau.power()));
     let mut points: Vec<Affine<C>> = Vec::with_capacity(lagrange_weights.capacity());
     for domain_log2 in 0..=list.largest_domain(ptau.power()) {
         let size = 1 << domain_log2;
-        let coefficients = weights(size, random);
+        let coefficients = weights::<Fr<E>>(size, random);
         for (sum, coefficient) in power_weights.iter_mut().zip(&coefficients) {
             *sum += coefficient;
         }
 
-        let domain = Radix2EvaluationDomain::<Fr>::new(size).expect("domains are at most 2^28");
-        lagrange_weights.extend(domain.fft(&coefficients));
+        lagrange_weights.extend(evaluate(&coefficients, size));
         points.extend(ptau.lagrange::<Affine<C>>(list, domain_log2)?);
     }
 

@@ -1,26 +1,34 @@
 //! Ceremonies of powers of tau: every change of a file is detected.
 
-use ark_bn254::{Fr, G1Affine, G2Affine};
 use ark_ec::{AffineRepr, CurveGroup};
-use ark_ff::{FftField, Field};
-use bn254::curve::Point;
+use ark_ff::Field;
+use curves::encoding::Point;
+use curves::fft::root_of_unity;
 use ptau::binary::{Sections, Writer};
 use ptau::ceremony::{CeremonyError, Quiet};
 use ptau::powers::{self, InvalidPowers, PowersProblem, Secret};
 use ptau::source::Source;
-use ptau::{List, Powers, PowersContribution, Ptau};
+use ptau::List;
 
-use crate::common::{double, file_of, outside_of_subgroup, prepared, seeded, verify_file};
-use crate::golden::golden;
+use super::E;
+use super::common::{Fr, G1Affine, G2Affine, Powers, Ptau, g1_has_cofactor, leave_subgroup, double, file_of, outside_of_subgroup, prepared, seeded, verify_file};
+use super::golden::golden;
+
+type PowersContribution = ptau::PowersContribution<E>;
+
+const G1: usize = G1Affine::BYTES;
+const G2: usize = G2Affine::BYTES;
+/// The offset of the power in the header's section: it follows the length of q, and q.
+const POWER_OFFSET: usize = 4 + G1 / 2;
 
 /// Size of all Lagrange points in a file of size 2^2: 15 for tau in G1, and 7 each for tau in G2,
 /// alpha and beta.
-const LAGRANGE_BYTES: usize = 15 * 64 + 7 * (128 + 64 + 64);
+const LAGRANGE_BYTES: usize = 15 * G1 + 7 * (G2 + G1 + G1);
 const SECTION_HEADER_BYTES: usize = 12;
 
 /// Returns powers with contributions of two persons and then a beacon.
 fn three_contributions() -> Powers {
-    let mut powers = powers::new(2).unwrap();
+    let mut powers = powers::new::<E>(2).unwrap();
     powers::contribute(&mut powers, Some("one"), &mut seeded(1), &Quiet).unwrap();
     powers::contribute(&mut powers, None, &mut seeded(2), &Quiet).unwrap();
     powers::beacon(&mut powers, None, &[7], 10, &Quiet).unwrap();
@@ -115,14 +123,14 @@ fn any_changed_lagrange_point_is_refused() {
 #[test]
 fn lagrange_points_with_a_changed_top_coefficient_are_refused() {
     let file = golden("prepared.ptau");
-    let root = Fr::get_root_of_unity(8).unwrap();
+    let root = root_of_unity::<Fr>(8);
     let other = G1Affine::generator() * Fr::from(7);
 
     // In the first list, the domain of size 8 follows the 1 + 2 + 4 points of smaller domains.
-    let largest = file.len() - LAGRANGE_BYTES - 3 * SECTION_HEADER_BYTES + 7 * 64;
+    let largest = file.len() - LAGRANGE_BYTES - 3 * SECTION_HEADER_BYTES + 7 * G1;
     let mut changed = file.clone();
-    for (index, place) in changed[largest..largest + 8 * 64]
-        .chunks_mut(64)
+    for (index, place) in changed[largest..largest + 8 * G1]
+        .chunks_mut(G1)
         .enumerate()
     {
         let point = G1Affine::read_montgomery(place).unwrap();
@@ -138,7 +146,7 @@ fn lagrange_points_with_a_changed_top_coefficient_are_refused() {
 /// power of tau. In other files, snarkjs used the identity instead of this power.
 #[test]
 fn powers_file_truncated_from_a_larger_file_is_accepted() {
-    let mut large = powers::new(3).unwrap();
+    let mut large = powers::new::<E>(3).unwrap();
     powers::contribute(&mut large, None, &mut seeded(3), &Quiet).unwrap();
     let prepared = prepared(&file_of(&large));
     let sections = Sections::parse("ptau", 1, &prepared).unwrap();
@@ -152,17 +160,16 @@ fn powers_file_truncated_from_a_larger_file_is_accepted() {
     // 15). Copy beta in G2 and the contributions (6 and 7).
     let mut cut = Writer::new(Vec::new(), "ptau", 1, 11).unwrap();
     let mut header = content(1, None);
-    let power_offset = 4 + 32; // After the length of q, and q.
-    header[power_offset] = 2;
+    header[POWER_OFFSET] = 2;
     cut.section(1, &header).unwrap();
-    for (number, points, bytes) in [(2, 7, 64), (3, 4, 128), (4, 4, 64), (5, 4, 64)] {
+    for (number, points, bytes) in [(2, 7, G1), (3, 4, G2), (4, 4, G1), (5, 4, G1)] {
         let section = content(number, Some(points * bytes));
         cut.section(number, &section).unwrap();
     }
     for number in [6, 7] {
         cut.section(number, &content(number, None)).unwrap();
     }
-    for (number, points, bytes) in [(12, 15, 64), (13, 7, 128), (14, 7, 64), (15, 7, 64)] {
+    for (number, points, bytes) in [(12, 15, G1), (13, 7, G2), (14, 7, G1), (15, 7, G1)] {
         let section = content(number, Some(points * bytes));
         cut.section(number, &section).unwrap();
     }
@@ -308,9 +315,9 @@ fn incomplete_ptau_files_and_wrong_sizes_are_refused() {
         assert!(Ptau::parse(&file[..length]).is_err(), "{length}");
     }
 
-    // The file's header and the section's header have 24 bytes. The section contains the length of
-    // q (4 bytes), q (32 bytes), log2 of the file's size, and log2 of the ceremony's size.
-    let power = 24 + 4 + 32;
+    // The file's header and the section's header have 24 bytes. log2 of the ceremony's size
+    // follows that of the file's.
+    let power = 24 + POWER_OFFSET;
     for other in [0_u32, 1, 3, 27, 28, u32::MAX] {
         let mut changed = file.clone();
         changed[power..power + 4].copy_from_slice(&other.to_le_bytes());
@@ -329,21 +336,85 @@ fn incomplete_ptau_files_and_wrong_sizes_are_refused() {
 
 #[test]
 fn contribution_to_truncated_powers_of_tau_is_refused() {
-    let mut powers = powers::new(2).unwrap();
+    let mut powers = powers::new::<E>(2).unwrap();
     powers.ceremony_power = 3;
     let refused = powers::contribute(&mut powers, None, &mut seeded(1), &Quiet);
     assert_eq!(refused, Err(CeremonyError::Truncated));
     for power in [0, 28, u32::MAX] {
-        assert_eq!(powers::new(power), Err(CeremonyError::Power { power }));
+        assert_eq!(powers::new::<E>(power), Err(CeremonyError::Power { power }));
     }
 }
 
 #[test]
 fn powers_with_only_a_beacon_are_refused() {
-    let mut powers = powers::new(2).unwrap();
+    let mut powers = powers::new::<E>(2).unwrap();
     powers::beacon(&mut powers, None, &[7], 10, &Quiet).unwrap();
     assert_eq!(
         verify_file(&file_of(&powers)),
         Err(InvalidPowers::OnlyBeacons)
     );
+}
+
+/// Returns changes that add a point of small order to a list of the powers.
+fn lists_outside_subgroup() -> Vec<fn(&mut Powers)> {
+    let in_g1: [fn(&mut Powers); 3] = [
+        |it| leave_subgroup(&mut it.tau_g1[6]),
+        |it| leave_subgroup(&mut it.alpha_tau_g1[2]),
+        |it| leave_subgroup(&mut it.beta_tau_g1[3]),
+    ];
+    let mut changes = Vec::from_iter(in_g1.into_iter().filter(|_| g1_has_cofactor()));
+    changes.push(|it| leave_subgroup(&mut it.tau_g2[3]));
+    changes
+}
+
+/// The result would reveal the contributor's secret modulo the small order.
+#[test]
+fn no_secret_multiplies_a_point_of_small_order() {
+    let valid = three_contributions();
+    let mut changes = lists_outside_subgroup();
+    changes.push(|it| leave_subgroup(&mut it.beta_g2));
+    for change in changes {
+        let mut powers = valid.clone();
+        change(&mut powers);
+        let refused = powers::contribute(&mut powers, None, &mut seeded(1), &Quiet);
+        assert_eq!(refused, Err(CeremonyError::Subgroup));
+    }
+}
+
+/// A truncated file has no hashes that would show the change.
+#[test]
+fn power_with_a_part_of_small_order_is_refused() {
+    let mut truncated = powers::new::<E>(3).unwrap();
+    powers::contribute(&mut truncated, None, &mut seeded(3), &Quiet).unwrap();
+    truncated.power = 2;
+    truncated.tau_g1.truncate(7);
+    truncated.tau_g2.truncate(4);
+    truncated.alpha_tau_g1.truncate(4);
+    truncated.beta_tau_g1.truncate(4);
+    assert_eq!(verify_file(&file_of(&truncated)), Ok(()));
+
+    for change in lists_outside_subgroup() {
+        let error = error_after(&truncated, change);
+        assert!(matches!(error, InvalidPowers::Subgroup { .. }), "{error}");
+    }
+}
+
+#[test]
+fn contribution_with_a_part_of_small_order_is_refused() {
+    let powers = three_contributions();
+    let in_g1: [fn(&mut PowersContribution); 5] = [
+        |it| leave_subgroup(&mut it.tau_g1),
+        |it| leave_subgroup(&mut it.alpha_g1),
+        |it| leave_subgroup(&mut it.beta_g1),
+        |it| leave_subgroup(&mut it.tau.g1_s),
+        |it| leave_subgroup(&mut it.beta.g1_sx),
+    ];
+    let mut changes = Vec::from_iter(in_g1.into_iter().filter(|_| g1_has_cofactor()));
+    changes.push(|it| leave_subgroup(&mut it.alpha.g2_spx));
+
+    for change in changes {
+        let error = error_after(&powers, |powers| change(&mut powers.contributions[1]));
+        let problem = PowersProblem::Subgroup;
+        assert_eq!(error, InvalidPowers::Contribution { number: 2, problem });
+    }
 }

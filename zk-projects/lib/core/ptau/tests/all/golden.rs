@@ -4,20 +4,20 @@
 use std::fs;
 use std::path::Path;
 
-use ptau::Ptau;
 use ptau::ceremony::Quiet;
 use ptau::powers::{self, InvalidPowers};
 
-use crate::common::{file_of, prepared, seeded, verify_file};
+use super::E;
+use super::common::{GOLDEN, Ptau, file_of, prepared, seeded, verify_file};
 
 /// Reads a golden file.
 pub(crate) fn golden(file: &str) -> Vec<u8> {
-    fs::read(Path::new("tests/golden").join(file)).unwrap()
+    fs::read(Path::new(GOLDEN).join(file)).unwrap()
 }
 
 #[test]
 fn new_powers_match_snarkjs_byte_for_byte() {
-    assert_eq!(file_of(&powers::new(2).unwrap()), golden("new.ptau"));
+    assert_eq!(file_of(&powers::new::<E>(2).unwrap()), golden("new.ptau"));
 }
 
 #[test]
@@ -59,7 +59,7 @@ fn powers_of_tau_created_by_snarkjs_are_accepted() {
 fn our_contribution_to_powers_created_by_snarkjs_is_accepted() {
     let contributed = golden("contributed.ptau");
     let theirs = Ptau::parse(&contributed).unwrap().powers().unwrap();
-    for mut powers in [powers::new(3).unwrap(), theirs] {
+    for mut powers in [powers::new::<E>(3).unwrap(), theirs] {
         powers::contribute(&mut powers, Some("Ärmel 🔑"), &mut seeded(2), &Quiet).unwrap();
         powers::contribute(&mut powers, None, &mut seeded(3), &Quiet).unwrap();
         powers::beacon(&mut powers, None, &[7], 11, &Quiet).unwrap();

@@ -308,7 +308,7 @@ impl Rewriter<'_> {
                 let operands = self.operands::<2>();
                 call_with(&operands, function, &mut self.sink());
             }
-            (_, Native::ToLong) => {
+            (_, Native::ToLong(_)) => {
                 let operands = self.operands::<1>();
                 call_with(&operands, function, &mut self.sink());
             }

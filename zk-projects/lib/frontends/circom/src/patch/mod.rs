@@ -15,6 +15,7 @@ mod wires;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
+use curves::CurveName;
 use proof::digest::Digest;
 use wasm_encoder::{
     CodeSection, ConstExpr, ElementSection, Elements, Encode, EntityType, ExportKind,
@@ -35,8 +36,17 @@ pub(super) use wires::WireTable;
 /// The first and the last function of the library.
 const LIBRARY_FIRST: &str = "Fr_int_copy";
 const LIBRARY_LAST: &str = "Fr_lnot";
-/// The result of [`fingerprint`] for the library of circom 2.0.0 to 2.3.0, for BN254.
-const FINGERPRINT: &str = "3771895c8e2d2d9f8fb881ee393444ce6e74e74a85152a0a0f4f9467d684058b";
+/// The result of [`fingerprint`] for each curve's library in circom 2.0.0 to 2.3.0.
+const FINGERPRINTS: [(CurveName, &str); 2] = [
+    (
+        CurveName::Bn254,
+        "3771895c8e2d2d9f8fb881ee393444ce6e74e74a85152a0a0f4f9467d684058b",
+    ),
+    (
+        CurveName::Bls12_381,
+        "198db5b83ca881426e23dace003e144307f184ae5545f2a2d756a4a9a1e07db1",
+    ),
+];
 
 /// The function that copies a field element. It takes the addresses of the target and the source.
 const COPY: &str = "Fr_copy";
@@ -50,6 +60,8 @@ const I32: u8 = 0x7f;
 pub(super) struct Patched {
     /// The module, which is not validated.
     pub(super) wasm: Vec<u8>,
+    /// The curve whose field library was replaced.
+    pub(super) curve: Option<CurveName>,
     pub(super) initializers: Vec<Initializer>,
     pub(super) constants: Constants,
     pub(super) wires: Option<WireTable>,
@@ -118,6 +130,7 @@ pub(super) fn patch(wasm: &[u8]) -> Option<Patched> {
     let mut module = wasm_encoder::Module::new();
     let mut initializers = Vec::new();
     let mut wires = None;
+    let mut curve = None;
     for payload in Parser::new(0).parse_all(wasm) {
         let payload = payload.ok()?;
         let Some((id, range)) = payload.as_section() else {
@@ -155,9 +168,7 @@ pub(super) fn patch(wasm: &[u8]) -> Option<Patched> {
             Payload::CodeSectionStart { .. } => {
                 let bodies = CodeSectionReader::new(BinaryReader::new(original, 0)).ok()?;
                 let bodies: Vec<_> = bodies.into_iter().collect::<Result<_, _>>().ok()?;
-                if fingerprint(&bodies, &functions)? != FINGERPRINT {
-                    return None;
-                }
+                curve = Some(library_curve(&bodies, &functions)?);
                 let get_witness = functions.get_witness.checked_sub(functions.imported)?;
                 wires = WireTable::find(bodies.get(get_witness as usize)?);
 
@@ -179,10 +190,18 @@ pub(super) fn patch(wasm: &[u8]) -> Option<Patched> {
 
     Some(Patched {
         wasm: module.finish(),
+        curve: Some(curve?),
         initializers,
         constants,
         wires,
     })
+}
+
+/// Returns the curve of the generator's field library, or `None` if the library is unknown.
+fn library_curve(bodies: &[FunctionBody<'_>], functions: &Functions) -> Option<CurveName> {
+    let found = fingerprint(bodies, functions)?;
+    let (curve, _) = FINGERPRINTS.iter().find(|(_, known)| *known == found)?;
+    Some(*curve)
 }
 
 /// Hashes the instructions of the library. Calls are counted from the first function with a body,

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use ark_bn254::Fr;
-use ark_ff::{BigInteger, Field, PrimeField};
+use ark_ff::BigInteger;
+use curves::{Bls12_381, ScalarField};
 use wasm_encoder::{Function, SectionId};
 use wasmi::{Engine, Module};
 
@@ -15,6 +16,7 @@ use crate::{Calculator, Limits};
 
 const LANGUAGE: &[u8] = include_bytes!("../../golden/language-2.2.3.wasm");
 const LANGUAGE_2_3_0: &[u8] = include_bytes!("../../golden/language-2.3.0.wasm");
+const LANGUAGE_BLS: &[u8] = include_bytes!("../../golden/language-bls12-381-2.2.3.wasm");
 const OVERLAP: &[u8] = include_bytes!("../../golden/overlap-2.1.9.wasm");
 
 /// Addresses in the unused part of the generator's stack.
@@ -29,6 +31,7 @@ fn patched(wasm: &[u8]) -> Calculator {
     let patched = patch(wasm).expect("the library is known");
     Calculator {
         initializers: patched.initializers.into(),
+        patched_for: patched.curve,
         constants: patched.constants,
         wires: Some(patched.wires.expect("getWitness is known")),
         ..unpatched(&patched.wasm)
@@ -41,7 +44,7 @@ fn unpatched(wasm: &[u8]) -> Calculator {
         initializers: Arc::default(),
         constants: Constants::default(),
         wires: None,
-        is_patched: false,
+        patched_for: None,
         limits: Limits::default(),
         signals: Vec::new(),
         log: None,
@@ -49,32 +52,32 @@ fn unpatched(wasm: &[u8]) -> Calculator {
 }
 
 /// Returns the values at which a representation, a limb, a shift or the sign changes.
-fn boundaries() -> Vec<Fr> {
-    let powers = [31, 32, 64, 127, 253].map(|bits| Fr::from(2).pow([bits]));
-    let below_powers = powers.map(|power| power - Fr::ONE);
-    let small = [1, 2, 30, 31, 32, 64, 253, 254, 46_341].map(Fr::from);
-    let largest_positive = Fr::from(Fr::MODULUS_MINUS_ONE_DIV_TWO);
+fn boundaries<F: ScalarField>() -> Vec<F> {
+    let powers = [31, 32, 64, 127, 253, 254].map(|bits| F::from(2).pow([bits]));
+    let below_powers = powers.map(|power| power - F::ONE);
+    let small = [1, 2, 30, 31, 32, 64, 253, 254, 255, 46_341].map(F::from);
+    let largest_positive = F::from_integer(F::MODULUS_MINUS_ONE_DIV_TWO);
 
     let positive = powers.into_iter().chain(below_powers).chain(small);
-    let positive = positive.chain([largest_positive, Fr::from(7).pow([500])]);
+    let positive = positive.chain([largest_positive, F::from(7).pow([500])]);
     let nonzero = positive.flat_map(|value| [value, -value]);
-    nonzero.chain([Fr::from(0)]).collect()
+    nonzero.chain([F::from(0)]).collect()
 }
 
 /// Returns each representation of `value`. Unused bytes contain the remains of another value.
-fn representations(value: Fr) -> Vec<Stored> {
+fn representations<F: ScalarField>(value: F) -> Vec<Stored> {
     let store = |short: i32, flags: u32, long: Vec<u8>| {
         let bytes = [&short.to_le_bytes(), &flags.to_le_bytes(), &long[..]].concat();
         Stored::try_from(bytes).unwrap()
     };
     let plain = || value.into_bigint().to_bytes_le();
-    let montgomery = || value.0.to_bytes_le();
+    let montgomery = || value.words().to_bytes_le();
     let mut all = vec![
         store(-5, 0x8000_0000, plain()),
         store(9, 0xc000_0000, montgomery()),
     ];
 
-    let shifted = (value - Fr::from(i32::MIN)).into_bigint();
+    let shifted = (value - F::from(i32::MIN)).into_bigint();
     if shifted.num_bits() <= 32 {
         let short = i32::MIN.wrapping_add_unsigned(shifted.0[0] as u32);
         all.push(store(short, 0, vec![0xab; 32]));
@@ -90,7 +93,7 @@ fn representations(value: Fr) -> Vec<Stored> {
 fn with_callers(wasm: &[u8]) -> Vec<u8> {
     let names = function_names(wasm).unwrap();
     let first_caller = names.len() as u32;
-    let copy = (COPY, Native::Unary(|element| element));
+    let copy = (COPY, Native::Unary(|_, _, _| None));
 
     let mut exports = Vec::new();
     let mut bodies = Vec::new();
@@ -153,10 +156,19 @@ fn call(run: &mut Run, name: &str, a: &Stored, b: &Stored) -> Option<(i32, Store
 
 #[test]
 fn each_replaced_function_agrees_with_circom() {
-    let wasm = with_callers(LANGUAGE);
+    assert_functions_agree::<Fr>(LANGUAGE);
+}
+
+#[test]
+fn each_replaced_function_agrees_with_circom_on_bls12_381() {
+    assert_functions_agree::<curves::Fr<Bls12_381>>(LANGUAGE_BLS);
+}
+
+fn assert_functions_agree<F: ScalarField>(wasm: &[u8]) {
+    let wasm = with_callers(wasm);
     let mut ours = Run::start(&patched(&wasm)).unwrap();
     let mut circom = Run::start(&unpatched(&wasm)).unwrap();
-    let operands = Vec::from_iter(boundaries().into_iter().flat_map(representations));
+    let operands = Vec::from_iter(boundaries::<F>().into_iter().flat_map(representations));
 
     for name in NATIVE.map(|(name, _)| name).into_iter().chain([COPY]) {
         // circom takes a million steps for each of these. The stride is coprime to the length.
@@ -178,7 +190,7 @@ fn each_replaced_function_agrees_with_circom() {
                 let (_, long) = call(&mut circom, "Fr_toLongNormal", &stored, &stored)?;
                 Some((returned, *long.last_chunk::<32>()?))
             });
-            let read = |stored: &Stored| Element::read(stored, 0);
+            let read = |stored: &Stored| Element::<F>::read(stored, 0);
             assert_eq!(found, expected, "{name}({:?}, {:?})", read(a), read(b));
         }
     }
@@ -186,16 +198,30 @@ fn each_replaced_function_agrees_with_circom() {
 
 #[test]
 fn patched_generator_computes_the_witness_of_circom() {
-    assert_patch_keeps_witnesses(LANGUAGE);
-    assert_patch_keeps_witnesses(LANGUAGE_2_3_0);
+    assert_patch_keeps_witnesses::<Fr>(LANGUAGE);
+    assert_patch_keeps_witnesses::<Fr>(LANGUAGE_2_3_0);
+    assert_patch_keeps_witnesses::<curves::Fr<Bls12_381>>(LANGUAGE_BLS);
+}
+
+#[test]
+fn generator_tells_its_curve_and_refuses_the_other() {
+    let inputs = &crate::read_inputs(br#"{"a": 1, "b": 2}"#).unwrap();
+    for generator in [patched(LANGUAGE_BLS), unpatched(LANGUAGE_BLS)] {
+        assert_eq!(generator.curve().unwrap(), CurveName::Bls12_381);
+        let error = generator.witness(inputs).unwrap_err().to_string();
+        assert!(
+            error.contains("for BLS12-381, but must be for BN254"),
+            "{error}"
+        );
+    }
 }
 
 /// Compares the witnesses of a generator for `language.circom` with and without the patch.
-fn assert_patch_keeps_witnesses(wasm: &[u8]) {
+fn assert_patch_keeps_witnesses<F: ScalarField>(wasm: &[u8]) {
     let ours = patched(wasm);
     let circom = unpatched(wasm);
 
-    let values = boundaries();
+    let values = boundaries::<F>();
     let pairs = values
         .iter()
         .flat_map(|a| values.iter().map(move |b| (a, b)));

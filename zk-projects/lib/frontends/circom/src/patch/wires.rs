@@ -1,6 +1,6 @@
 //! Finds the wires in a generator's memory, which saves a call of `getWitness` for each.
 
-use ark_bn254::Fr;
+use curves::ScalarField;
 use wasm_encoder::{InstructionSink, MemArg};
 use wasmparser::{FunctionBody, Operator};
 
@@ -51,7 +51,7 @@ impl WireTable {
 
     /// Returns the value of a wire, or `None` if it is invalid or outside of `memory`.
     #[inline]
-    pub(crate) fn read(self, memory: &[u8], wire: u32) -> Option<Fr> {
+    pub(crate) fn read<F: ScalarField>(self, memory: &[u8], wire: u32) -> Option<F> {
         let entry = self.numbers.checked_add(wire.checked_mul(4)?)?;
         let signal = u32::from_le_bytes(*memory.get(entry as usize..)?.first_chunk()?);
         let offset = signal.checked_mul(ELEMENT_BYTES as u32)?;

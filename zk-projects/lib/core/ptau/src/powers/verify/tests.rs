@@ -1,6 +1,6 @@
 //! Invalid powers are refused with the right error, even if all hashes match.
 
-use ark_bn254::Fq2;
+use ark_bn254::{Bn254, Fq2, Fr, G1Affine, G2Affine};
 use ark_std::rand::SeedableRng;
 use rand_chacha::ChaCha20Rng;
 
@@ -27,17 +27,17 @@ fn outside_the_subgroup() -> G2Affine {
 /// refuses the file. An attacker who is the only contributor could change a file in this way.
 fn refused_for(change: impl Fn(&mut Powers)) -> InvalidPowers {
     let random = &mut ChaCha20Rng::seed_from_u64(1);
-    let mut powers = new(2).unwrap();
+    let mut powers = new::<Bn254>(2).unwrap();
     contribute(&mut powers, None, random, &Quiet).unwrap();
     let mut last = powers.contributions.pop().unwrap();
     change(&mut powers);
-    let state = response_before_proofs(&first_challenge(2), &powers);
+    let state = response_before_proofs(&first_challenge::<Bn254>(2), &powers);
     last.response_state = state.suspend();
     last.next_challenge = next_challenge(&response_hash(&last).unwrap(), &powers);
     powers.contributions.push(last);
     let mut file = Vec::new();
     crate::write(&powers, &mut file).unwrap();
-    verify(&Ptau::parse(&file).unwrap(), random, &Quiet).unwrap_err()
+    verify(&Ptau::<Bn254>::parse(&file).unwrap(), random, &Quiet).unwrap_err()
 }
 
 /// Doubles one point of a list, and returns the error with which `verify` refuses the file.
@@ -92,7 +92,7 @@ fn point_outside_subgroup_is_refused_despite_valid_hashes() {
 #[test]
 fn powers_with_secrets_that_anyone_can_compute_are_refused() {
     let random = &mut ChaCha20Rng::seed_from_u64(1);
-    let [a, b, c] = [(); 3].map(|()| *crate::ceremony::secret(random));
+    let [a, b, c] = [(); 3].map(|()| *crate::ceremony::secret::<Fr>(random));
     let root = <Fr as ark_ff::FftField>::get_root_of_unity(8).unwrap();
     for (secrets, known) in [
         ([Fr::ONE, b, c], Secret::Tau),
@@ -101,15 +101,15 @@ fn powers_with_secrets_that_anyone_can_compute_are_refused() {
         ([a, Fr::from(2), c], Secret::Alpha),
         ([a, b, -b], Secret::Beta),
     ] {
-        let mut powers = new(2).unwrap();
+        let mut powers = new::<Bn254>(2).unwrap();
         let secrets = secrets.map(zeroize::Zeroizing::new);
         let points = [G1Affine::generator(); 3];
         let source = Source::Person { name: None };
-        let challenge = first_challenge(2);
+        let challenge = first_challenge::<Bn254>(2);
         super::super::contribute::apply(&mut powers, &challenge, &secrets, points, source, &Quiet);
         let mut file = Vec::new();
         crate::write(&powers, &mut file).unwrap();
-        let verdict = verify(&Ptau::parse(&file).unwrap(), random, &Quiet);
+        let verdict = verify(&Ptau::<Bn254>::parse(&file).unwrap(), random, &Quiet);
         assert_eq!(verdict, Err(InvalidPowers::KnownSecret(known)));
     }
 }
