@@ -41,7 +41,9 @@ function proveWith(zkey, options, getWitness) {
     const [file, curve, witness, checked] = await Promise.all([opening, finding, getWitness(backend).then(readWitness), program ? undefined : checkKey()]);
     if (witness.curve !== curve) throw unusable("wtns", `the circuit is for ${witness.curve}, but the key is for ${curve}. Use circom's option --prime`);
 
-    const result = program && (await native.prove(program, file, witness.wires));
+    // Even with `singleThread`, a process is better than snarkjs, which does not check the key.
+    const prover = curve === "BN254" ? program : await native.findProgramForBls12381();
+    const result = prover && (await native.prove(prover, file, witness.wires));
     if (result) return result;
     if (curve !== "BN254") return delegateBls12381("groth16", "prove", await forSnarkjs(file), await forSnarkjs(witness.file), undefined, options);
 
@@ -131,7 +133,7 @@ export async function exportVerificationKey(zkey, logger) {
 }
 
 async function exportBls12381Key(zkey, logger) {
-  const program = await native.findProgram();
+  const program = await native.findProgramForBls12381();
   if (!program) return delegateBls12381("zKey", "exportVerificationKey", zkey, logger);
 
   const target = { type: "mem" };
@@ -161,11 +163,11 @@ export async function verify(verificationKey, publicSignals, proof) {
   if (publicSignals.some((signal) => typeof signal === "string" && !/^(\d+|0x[\da-fA-F]+)$/.test(signal))) return false;
 
   const documents = [key, decimals(publicSignals), points].map((document) => JSON.stringify(document));
-  if (curve !== "bls12381") return workers.run("json", ["verify", ...documents]);
+  if (curve !== "bls12381" && !isLong(vk_alpha_1)) return workers.run("json", ["verify", ...documents]);
 
-  const program = await native.findProgram();
+  const program = await native.findProgramForBls12381();
   const verdict = program && (await native.verify(program, documents));
-  return verdict ?? delegateBls12381("groth16", "verify", verificationKey, publicSignals, proof);
+  return verdict ?? delegateBls12381("groth16", "verify", { ...verificationKey, curve: "bls12381" }, publicSignals, proof);
 }
 
 export async function exportSolidityCallData(proof, publicSignals) {
@@ -181,7 +183,7 @@ export async function exportSolidityCallData(proof, publicSignals) {
   // A coordinate of BLS12-381 fills two words. As in snarkjs, a zero stands for an empty list of signals.
   const halves = (value) => [toInteger(value) >> 256n, BigInt.asUintN(256, toInteger(value))];
   const points = [proof.pi_a, proof.pi_b, proof.pi_c].map((point) => point.slice(0, 2).flat());
-  if (proof.curve === "bls12381" || points[0].some((value) => toInteger(value) >= 1n << 256n)) {
+  if (proof.curve === "bls12381" || isLong(proof.pi_a)) {
     const lists = [...points.map((numbers) => numbers.flatMap(halves)), publicSignals.length > 0 ? publicSignals : [0]];
     return lists.map((list) => `[${list.map(word)}]`).join();
   }
@@ -190,6 +192,9 @@ export async function exportSolidityCallData(proof, publicSignals) {
   const b = proof.pi_b.slice(0, 2).map(([real, imaginary]) => pair([imaginary, real]));
   return `${pair(proof.pi_a)},[${b}],${pair(proof.pi_c)},[${publicSignals.map(word)}]`;
 }
+
+/** Returns whether a point of G1 has the coordinates of BLS12-381. Not every tool names the curve. */
+const isLong = (point) => point.some((value) => toInteger(value) >= 1n << 256n);
 
 function checkKinds(proof, publicSignals) {
   if (![proof?.pi_a, proof?.pi_b, proof?.pi_c, publicSignals].every(Array.isArray)) {

@@ -18,6 +18,14 @@ let located;
 /** Returns the path of `zk-prove`, or `undefined` if the package must work without it. */
 export const findProgram = () => (located ??= locate());
 
+let locatedForBls12381;
+
+/** Like `findProgram`, but not for a release before 0.6, which has only BN254 and lacks this request. */
+export function findProgramForBls12381() {
+  const check = async (program) => (program && (await execute(program, ["js-package", "verify", "--help"])).status === 0 ? program : undefined);
+  return (locatedForBls12381 ??= findProgram().then(check));
+}
+
 async function locate() {
   if (!builtin("child_process")) return undefined;
 

@@ -39,19 +39,20 @@ function steps(group, describers) {
     if (!program) return delegate(group, name, ...values);
 
     // snarkjs accepts the insecure setups that many tests use. So it has
-    // the last word on each rejection, and no result depends on which programs are installed.
+    // the last word on each rejection, and no result depends on which programs are installed. But
+    // it misses some points outside the subgroup, which no honest file has.
     try {
-      const result = await run(program, describe(...values));
-      if (result !== false || !(await isInstalled())) return result;
+      const { result, reason } = await run(program, describe(...values));
+      if (result !== false || reason?.includes("subgroup") || !(await isInstalled())) return result;
     } catch (error) {
-      if (error.signal || !(await isInstalled())) throw error;
+      if (error.signal || error.message.includes("subgroup") || !(await isInstalled())) throw error;
     }
     return delegate(group, name, ...values);
   };
   return Object.fromEntries(Object.entries(describers).map(([name, describe]) => [name, implement(name, describe)]));
 }
 
-/** Runs a step. Returns the verdict of a verification, or the hash of a circuit or a contribution. */
+/** Runs a step. Its `result` is the verdict of a verification, with a `reason`, or the hash of a circuit or a contribution. */
 export async function run(program, { command, sources, target, operands = [], name, logger }) {
   const fs = builtin("fs/promises");
   const { join } = builtin("path");
@@ -70,7 +71,7 @@ export async function run(program, { command, sources, target, operands = [], na
     if (!summary) throw new Error(result.messages.join("\n") || `${program} has stopped with status ${result.status}`);
 
     if (target !== undefined) await deliver(written, target);
-    return resultOf(summary, logger);
+    return { result: resultOf(summary, logger), reason: summary.reason };
   } finally {
     await fs.rm(directory, { recursive: true });
   }

@@ -132,6 +132,8 @@ test("BLS12-381 works in zk-prove, or else in snarkjs", async (context) => {
     assert.deepEqual(key, ${JSON.stringify(key)});
     assert.equal(await groth16.verify(key, publicSignals, proof), true);
     assert.equal(await groth16.verify(key, ["1", "2"], proof), false);
+    assert.equal(await groth16.verify({ ...key, curve: undefined }, publicSignals, proof), true);
+    await groth16.prove(zkey, "${file("witness.wtns")}", undefined, { singleThread: true });
     await globalThis.curve_bls12381.terminate();`;
   if (!isNative) {
     assert.throws(() => traceCalls(program), /BLS12-381.*install zk-prove/);
@@ -142,6 +144,25 @@ test("BLS12-381 works in zk-prove, or else in snarkjs", async (context) => {
 
   const calldata = await groth16.exportSolidityCallData(readJson(file("proof.json")), readJson(file("public.json")));
   assert.equal(calldata, run(`zkesc ${file("public.json")} ${file("proof.json")}`).trim());
+});
+
+test("snarkjs cannot approve a key with a point outside the subgroup", { skip: !isNative }, async (context) => {
+  symlinkSync(source("node_modules/snarkjs"), "node_modules/snarkjs-original");
+  context.after(() => rmSync("node_modules/snarkjs-original"));
+  const file = (name) => source(`proof/tests/golden/bls12-381/ranges/${name}`);
+
+  // Add (0, 2), whose order is 3, to the first point of L.
+  const curve = await snarkjs.curves.getCurveFromName("bls12381", { singleThread: true });
+  const key = new Uint8Array(readFileSync(file("final.zkey")));
+  const { start } = (await findSections(await openFile(key, "zkey"), "zkey"))(8);
+  const sum = curve.G1.add(key.slice(start, start + 96), curve.G1.fromObject([0n, 2n]));
+  key.set(curve.G1.toAffine(sum), start);
+  writeFileSync("crafted.zkey", key);
+
+  traceCalls(`
+    import { zKey } from "keyproof-prover";
+    const ptau = "${source("lib/core/ptau/tests/golden/bls12-381/final.ptau")}";
+    process.exit(Number(await zKey.verifyFromR1cs("${file("circuit.r1cs")}", ptau, "crafted.zkey")));`);
 });
 
 test("a logger gets the circuit's log", async () => {

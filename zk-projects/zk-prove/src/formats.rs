@@ -102,7 +102,9 @@ impl Kind {
         let path = quote(path);
         match (self, expected) {
             (Self::Source, _) => {
-                format!("compile it with `circom {path} --r1cs --wasm`")
+                format!(
+                    "compile it with `circom {path} --prime bn128 --r1cs --wasm`, or for `bls12381` unless it uses circomlib's Poseidon or Baby Jubjub"
+                )
             }
             (Self::Proof, Self::Public) | (Self::Public, Self::Proof) => {
                 "are the proof and the public inputs swapped?".to_owned()

@@ -133,29 +133,25 @@ impl<'de, E: Curve> Deserialize<'de> for Named<E> {
     }
 }
 
-/// Returns the curve of a proof or a verification key, or `None` for other documents.
+/// Returns the curve of a proof or a verification key, even if it is damaged, or `None` for other
+/// documents.
 pub(super) fn curve_of(bytes: &[u8]) -> Option<CurveName> {
-    #[derive(Deserialize)]
-    struct Hints {
-        curve: Option<String>,
-        #[serde(alias = "vk_alpha_1")]
-        pi_a: Vec<String>,
+    let strings = || bytes.split(|byte| *byte == b'"');
+    let has = |wanted: &str| strings().any(|string| string == wanted.as_bytes());
+    if !has("pi_a") && !has("vk_alpha_1") {
+        return None;
     }
 
-    let Hints { curve, pi_a } = serde_json::from_slice(bytes).ok()?;
-    let Some(name) = curve else {
-        // rapidsnark names no curve. A point of BLS12-381 has two coordinates of fewer than 100
-        // digits with a probability of 2^-100.
-        let is_long = pi_a.iter().any(|number| number.len() >= 100);
-        return Some(if is_long {
-            CurveName::Bls12_381
-        } else {
-            CurveName::Bn254
-        });
-    };
-    CurveName::ALL
+    // rapidsnark names no curve. A coordinate of BN254 has at most 77 digits, and one of BLS12-381
+    // has fewer than 100 with a probability of 2^-50.
+    let is_long = |string: &[u8]| string.len() >= 100 && string.iter().all(u8::is_ascii_digit);
+    let named = CurveName::ALL
         .into_iter()
-        .find(|curve| curve.in_snarkjs() == name)
+        .find(|curve| has(curve.in_snarkjs()));
+    named.or(Some(match strings().any(is_long) {
+        true => CurveName::Bls12_381,
+        false => CurveName::Bn254,
+    }))
 }
 
 /// Like [`read_document`], for one with points of the curve `E`.

@@ -121,6 +121,9 @@ pub enum Backend {
     Arkworks,
 }
 
+/// Computes a proof from the witness and the blinding factors r and s.
+type Compute<E> = fn(&Prover<E>, &[Fr<E>], &Fr<E>, &Fr<E>) -> Result<Proof<E>, ReadError>;
+
 /// A checked proving key in memory, for any number of proofs.
 #[derive(Debug, Clone)]
 pub struct Prover<E: Curve = Bn254> {
@@ -128,7 +131,7 @@ pub struct Prover<E: Curve = Bn254> {
     verifier: Verifier<E>,
     /// The backend. As a function, ark-groth16's prover stays out of programs that never choose
     /// it, such as the prover for browsers.
-    compute: fn(&Self, &[Fr<E>], &Fr<E>, &Fr<E>) -> Result<Proof<E>, ReadError>,
+    compute: Compute<E>,
 }
 
 impl<E: Curve> Prover<E> {

@@ -47,6 +47,7 @@ fn proof_without_the_name_of_its_curve_is_recognised_by_its_numbers() {
         let mut proof: serde_json::Value = serde_json::from_slice(&bytes).unwrap();
         proof.as_object_mut().unwrap().remove("curve").unwrap();
         assert_eq!(curve_of(proof.to_string().as_bytes()), Some(curve));
+        assert_eq!(curve_of(&bytes[..300]), Some(curve), "cut off");
     }
 }
 

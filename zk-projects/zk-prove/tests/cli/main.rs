@@ -320,7 +320,7 @@ fn second_witness_of_the_audit_gives_an_accepted_proof() {
         create("root.r1cs"),
     )
     .unwrap();
-    wtns::write(&[1, 5, 25].map(Into::into), create("root.wtns")).unwrap();
+    wtns::write(&[1, 5, 25].map(ark_bn254::Fr::from), create("root.wtns")).unwrap();
     fs::write(at.join("root.sym"), "1,1,0,main.root\n2,2,0,main.square\n").unwrap();
 
     let audit = "audit root.r1cs --wtns root.wtns --second-wtns second.wtns";

@@ -459,7 +459,7 @@ mod tests {
                 [highest, F::ZERO],
                 [F::ONE, -F::ONE],
             ] {
-                check(&pattern.repeat(128), &vec![highest; 256], F::ONE);
+                check(&pattern.repeat(128), &[highest; 256], F::ONE);
             }
         }
         check_field::<ark_bn254::Fr>();

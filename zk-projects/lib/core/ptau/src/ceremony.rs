@@ -116,6 +116,9 @@ pub fn beacon_source(
     })
 }
 
+/// The secrets that a beacon determines, and a point for the public key of each.
+pub type BeaconSecrets<E, const N: usize> = ([Zeroizing<Fr<E>>; N], [G1Affine<E>; N]);
+
 /// Derives `N` secrets and `N` random points from a beacon's value. A contribution to a key needs
 /// one secret and one point, a contribution to powers of tau needs three of each.
 ///
@@ -126,7 +129,7 @@ pub fn beacon_secrets<E: Curve, const N: usize>(
     value: &[u8],
     iterations_log2: u32,
     progress: &dyn Progress,
-) -> Result<([Zeroizing<Fr<E>>; N], [G1Affine<E>; N]), CeremonyError> {
+) -> Result<BeaconSecrets<E, N>, CeremonyError> {
     if value.is_empty() || value.len() > MAX_BEACON_BYTES {
         return Err(CeremonyError::BeaconValue);
     }

@@ -37,7 +37,7 @@ fn demo_accepts_the_proof_and_refuses_changes() {
 fn powers_of_a_ceremony_give_working_keys() {
     let directory = tempfile::tempdir().unwrap();
     let directory = directory.path();
-    let mut powers = ptau::powers::new(K).unwrap();
+    let mut powers: ptau::Powers = ptau::powers::new(K).unwrap();
     ptau::powers::contribute(&mut powers, None, &mut OsRng, &Quiet).unwrap();
     ptau::write(
         &powers,

@@ -59,7 +59,7 @@ fn accumulator_must_be_true_and_canonical() {
     let directory = tempfile::tempdir().unwrap();
     let directory = directory.path();
     let file = directory.join("a.ptau");
-    let mut powers = ptau::powers::new(SHAPE.k).unwrap();
+    let mut powers: ptau::Powers = ptau::powers::new(SHAPE.k).unwrap();
     ptau::powers::contribute(&mut powers, None, &mut OsRng, &Quiet).unwrap();
     ptau::write(&powers, &mut fs::File::create(&file).unwrap()).unwrap();
     let key = setup(directory, Some(&file), 2).unwrap();

@@ -60,7 +60,7 @@ fn proof_for_other_powers_is_refused() {
 
 #[test]
 fn prepared_file_gives_the_same_parameters() {
-    let mut powers = ptau::powers::new(5).unwrap();
+    let mut powers: ptau::Powers = ptau::powers::new(5).unwrap();
     ptau::powers::contribute(&mut powers, None, &mut OsRng, &Quiet).unwrap();
     let mut plain = Vec::new();
     let mut prepared = Vec::new();
