@@ -43,9 +43,12 @@ impl Anvil {
         let mut command = Command::new(require_path(foundry_directory().join("anvil")));
         let home = tempfile::tempdir().expect("a temporary directory can be created");
         let port = free_ports(1).start.to_string();
+
+        if !options.contains(&"--hardfork") {
+            command.args(["--hardfork", "osaka", "--enable-tx-gas-limit"]);
+        }
         command
-            .args(["--hardfork", "osaka", "--enable-tx-gas-limit", "--quiet"])
-            .args(["--port", &port])
+            .args(["--quiet", "--port", &port])
             .args(options)
             .env_clear()
             .env("HOME", home.path())

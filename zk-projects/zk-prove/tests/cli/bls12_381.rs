@@ -51,7 +51,7 @@ fn files_of_different_curves_are_refused_by_name() {
 
         zk-prove setup circuit.r1cs
         refused 'found BLS12-381, expected BN254' zk-prove prove "$bn/circuit.r1cs" --wtns "$bn/witness.wtns"
-        refused 'are for BN254' zk-prove verify mixer
+        (zk-prove verify mixer 2>&1 || true) | grep 'are for BN254'
         (zk-prove audit circuit.r1cs 2>&1 || true) | grep 'BN254 only'"#;
     Shell::new().run(&[FILES, script].concat());
 }

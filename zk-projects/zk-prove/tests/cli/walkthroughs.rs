@@ -40,7 +40,9 @@ fn snarkjs_agrees_with_each_step_of_its_replacement() {
         snarkjs zkey export verificationkey 1.zkey expected.json
         cmp expected.json verification_key.json
         snarkjs groth16 verify verification_key.json public.json proof.json
-        [[ $(snarkjs generatecall) = "$(zk-prove generatecall)" ]]
+        # snarkjs 0.7 has calldata only for BN254.
+        files=("$SOURCES"/zk-projects/proof/tests/golden/ranges/{public,proof}.json)
+        [[ $(snarkjs generatecall "${files[@]}") = "$(zk-prove generatecall "${files[@]}")" ]]
         snarkjs r1cs export json
         tr -d ' \n' < circuit.json > expected.json
         zk-prove r1cs export json
