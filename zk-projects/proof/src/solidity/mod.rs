@@ -69,8 +69,8 @@ use curves::encoding::Point;
 /// 32 bytes, big-endian: a word of the EVM.
 pub type Word = [u8; 32];
 
-/// Number of words of a key on BN254 without public inputs: alpha, beta, gamma, delta and the point of the
-/// constant 1.
+/// Number of words of a key on BN254 without public inputs: alpha, beta, gamma, delta and the point
+/// of the constant 1.
 const FIXED_WORDS: usize = 16;
 
 /// Largest number of public inputs that are separate arguments. More are passed as one array,

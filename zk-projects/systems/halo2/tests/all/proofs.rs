@@ -65,7 +65,12 @@ fn prepared_file_gives_the_same_parameters() {
     let mut plain = Vec::new();
     let mut prepared = Vec::new();
     ptau::write(&powers, &mut plain).unwrap();
-    ptau::powers::prepare(&Ptau::parse(&plain).unwrap(), &mut prepared, &Quiet).unwrap();
+    ptau::powers::prepare(
+        &Ptau::<ark_bn254::Bn254>::parse(&plain).unwrap(),
+        &mut prepared,
+        &Quiet,
+    )
+    .unwrap();
 
     for k in [4, 5] {
         let [computed, reordered] = [&plain, &prepared].map(|file| {
