@@ -38,9 +38,9 @@ function steps(group, describers) {
     const program = await findProgram();
     if (!program) return delegate(group, name, ...values);
 
-    // snarkjs accepts the insecure setups that many tests use. So it has
-    // the last word on each rejection, and no result depends on which programs are installed. But
-    // it misses some points outside the subgroup, which no honest file has.
+    // snarkjs accepts the insecure setups that many tests use. So it has the last word on each
+    // rejection, and no result depends on which programs are installed. But it misses some points
+    // outside the subgroup, which no honest file has.
     try {
       const { result, reason } = await run(program, describe(...values));
       if (result !== false || reason?.includes("subgroup") || !(await isInstalled())) return result;

@@ -2,9 +2,10 @@
 //!
 //! They are written byte for byte as snarkjs writes them, and read strictly: numbers are decimal
 //! strings below their modulus, points are on their curve and in the subgroup, no field is unknown
-//! or repeated, and protocol and curve are `groth16`, and `bn128` or `bls12381`. The fields that the verifier does
-//! not need may be missing, as in the files of rapidsnark: `protocol`, `curve`, `nPublic` and
-//! `vk_alphabeta_12`. Errors name the kind of the file and the field, and never contain a value.
+//! or repeated, and protocol and curve are `groth16`, and `bn128` or `bls12381`. The fields that
+//! the verifier does not need may be missing, as in the files of rapidsnark: `protocol`, `curve`,
+//! `nPublic` and `vk_alphabeta_12`. Errors name the kind of the file and the field, and never
+//! contain a value.
 //!
 //! A point is `[x, y, "1"]`, or `["0", "1", "0"]` for the identity; in G2 each of the three is a
 //! pair.

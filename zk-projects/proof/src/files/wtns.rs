@@ -1,8 +1,8 @@
 //! Witness files, `.wtns`: the values of all wires. The first wire is the constant 1.
 //!
 //! The layout is in `docs/zk/file-formats.md`. Reading refuses a file that cannot be a witness of
-//! any circuit over its curve: a file for another field, with a number that is not reduced, or whose
-//! first wire is not 1. Reading does not check that the values satisfy a circuit.
+//! any circuit over its curve: a file for another field, with a number that is not reduced, or
+//! whose first wire is not 1. Reading does not check that the values satisfy a circuit.
 
 use std::io::{self, Write};
 

@@ -117,7 +117,8 @@ impl ProveError {
 pub enum Backend {
     /// The prover of this module.
     Keyproof,
-    /// ark-groth16, for BN254 only. It is slower, copies the key, and does not wipe the witness from memory.
+    /// ark-groth16, for BN254 only. It is slower, copies the key, and does not wipe the witness
+    /// from memory.
     Arkworks,
 }
 

@@ -21,8 +21,9 @@
 //!
 //! The precompiles check that coordinates are below q and points on the curve and in the
 //! subgroup. If they refuse a point, they consume all gas that they were given. So on BLS12-381,
-//! where anyone can send a point of small order, the pairing gets only twice its price. A key with gamma = delta or with a point at infinity is not exported, because anyone
-//! could forge proofs for it.
+//! where anyone can send a point of small order, the pairing gets only twice its price. A key with
+//! gamma = delta or with a point at infinity is not exported, because anyone could forge proofs for
+//! it.
 //!
 //! # Limits
 //!

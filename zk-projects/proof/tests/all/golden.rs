@@ -5,7 +5,7 @@ use proof::files::{json, r1cs, wtns, zkey};
 use ptau::source::Source;
 
 use super::E;
-use super::ceremony::{Fr};
+use super::ceremony::Fr;
 use super::common::{CIRCUITS, constraints, golden, key};
 
 fn written(write: impl FnOnce(&mut Vec<u8>) -> std::io::Result<()>) -> Vec<u8> {

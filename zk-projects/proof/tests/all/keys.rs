@@ -8,11 +8,13 @@ use proof::key::Element::{self, Alpha, Beta, Delta, Gamma};
 use proof::key::KeyError::{self, Identity, KnownSecret, Shape};
 use proof::key::{Coefficient, ReadError, ShapeError, VerifyingKey};
 use proof::prove::{ProveError, Prover};
-use proof::verify::{Verifier};
+use proof::verify::Verifier;
 
-use super::ceremony::{Fr, G1Affine, G2Affine, g1_has_cofactor, leave_subgroup, outside_of_subgroup};
 use super::E;
-use super::common::{ProvingKey, Proof, golden, key, witness};
+use super::ceremony::{
+    Fr, G1Affine, G2Affine, g1_has_cofactor, leave_subgroup, outside_of_subgroup,
+};
+use super::common::{Proof, ProvingKey, golden, key, witness};
 use super::prove::{bytes_of, prove_from_bytes};
 
 /// Checks that the key can neither prove nor verify, and is not exported.
@@ -44,7 +46,8 @@ fn cannot_prove(error: &KeyError, change: impl FnOnce(&mut ProvingKey)) {
 fn assert_cannot_prove(key: &ProvingKey, error: &KeyError) {
     assert_eq!(Prover::new(key.clone()).unwrap_err(), *error);
     let bytes = bytes_of(key);
-    let expected = zkey::read_for::<E>(&bytes).map_or_else(ReadError::Format, |_| error.clone().into());
+    let expected =
+        zkey::read_for::<E>(&bytes).map_or_else(ReadError::Format, |_| error.clone().into());
     let result = prove_from_bytes(&bytes, &witness("ranges"));
     assert_eq!(result, Err(ProveError::Key(expected)));
 }
@@ -201,7 +204,7 @@ fn key_with_invalid_points_is_refused() {
     cannot_prove(&wire, |key| key.b_g2[7] = outside_of_subgroup());
 }
 
-/// Whether a proof with such a key verifies would tell its creator something about the witness.
+/// The creator of such a key could learn about the witness by checking if a proof verifies.
 #[test]
 fn key_with_a_part_of_small_order_in_g1_is_refused() {
     use Element::{Input, Listed};
@@ -218,7 +221,9 @@ fn key_with_a_part_of_small_order_in_g1_is_refused() {
     ];
     let digest = |key: &ProvingKey| {
         let bytes = bytes_of(key);
-        zkey::KeyFile::<E>::parse_for(&bytes).unwrap().checks_digest()
+        zkey::KeyFile::<E>::parse_for(&bytes)
+            .unwrap()
+            .checks_digest()
     };
 
     for (element, point) in points.into_iter().filter(|_| g1_has_cofactor()) {

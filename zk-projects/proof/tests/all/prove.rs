@@ -9,9 +9,13 @@ use proof::key::{Element, KeyError, ReadError};
 use proof::prove::{ProveError, Prover, prove_from_file};
 use proof::verify::{Verifier, VerifyError};
 
-use super::ceremony::{Fr, G1Affine, G2Affine, g1_has_cofactor, leave_subgroup, outside_of_subgroup, seeded};
 use super::E;
-use super::common::{ProvingKey, Proof, CIRCUITS, constraints, golden, key, proof_of_snarkjs, witness};
+use super::ceremony::{
+    Fr, G1Affine, G2Affine, g1_has_cofactor, leave_subgroup, outside_of_subgroup, seeded,
+};
+use super::common::{
+    CIRCUITS, Proof, ProvingKey, constraints, golden, key, proof_of_snarkjs, witness,
+};
 
 /// Returns the content of a key's file.
 pub(crate) fn bytes_of(key: &ProvingKey) -> Vec<u8> {
@@ -62,7 +66,11 @@ fn key_in_a_file_gives_the_same_proof_as_in_memory() {
 #[test]
 fn invalid_point_in_a_later_piece_is_found() {
     let (mut key, wires) = long_key();
-    let digest = |key: &ProvingKey| KeyFile::<E>::parse_for(&bytes_of(key)).unwrap().checks_digest();
+    let digest = |key: &ProvingKey| {
+        KeyFile::<E>::parse_for(&bytes_of(key))
+            .unwrap()
+            .checks_digest()
+    };
     let valid = digest(&key);
     key.b_g2[PIECE + 3] = outside_of_subgroup();
     assert_ne!(digest(&key), valid);

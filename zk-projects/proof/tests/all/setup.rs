@@ -6,7 +6,7 @@ use proof::setup::contribute;
 use ptau::ceremony::Quiet;
 
 use super::E;
-use super::ceremony::{Ptau};
+use super::ceremony::Ptau;
 use super::common::{CIRCUITS, constraints, golden, powers_of_tau};
 
 #[test]

@@ -10,11 +10,14 @@ use proof::setup::verify::InvalidKey::{self, Differs};
 use proof::setup::verify::Problem;
 use proof::setup::{SetupError, circuit, contribute, verify};
 use ptau::ceremony::{CeremonyError, Quiet};
-use ptau::source::Source;
 use ptau::powers;
+use ptau::source::Source;
 
-use super::ceremony::{Fr, G1Affine, Ptau, double, file_of, g1_has_cofactor, leave_subgroup, outside_of_subgroup, prepared, seeded};
 use super::E;
+use super::ceremony::{
+    Fr, G1Affine, Ptau, double, file_of, g1_has_cofactor, leave_subgroup, outside_of_subgroup,
+    prepared, seeded,
+};
 use super::common::{ProvingKey, R1cs, constraints, golden, key, powers_of_tau};
 
 /// The circuit, powers and key of `multiplier`, with the contributions of a person and of a beacon.

@@ -62,7 +62,7 @@ pub(crate) enum Ptau {
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
 pub(crate) enum Curve {
-    /// BLS12-381, the default of circom: about 120 bits of security
+    /// BLS12-381, the default of circom: about 126 bits of security
     #[value(aliases = ["bls12-381", "bls12_381"])]
     Bls12381,
     /// BN254, for the built-in statements, Noir and circomlib's Poseidon: about 100 bits

@@ -140,7 +140,7 @@ macro_rules! compile_for_each_curve {
 pub enum CurveName {
     /// BN254, also called alt_bn128. It has about 100 bits of security.
     Bn254,
-    /// BLS12-381, which has about 120 bits of security.
+    /// BLS12-381, which has about 126 bits of security.
     Bls12_381,
 }
 

@@ -7,7 +7,8 @@ use std::sync::{Mutex, PoisonError};
 
 use rayon::prelude::*;
 
-/// Calls `work` with each task, and returns the results in order. A task should take microseconds.
+/// Calls `work` with each task, and returns the results in order. Each task costs a lock, so it
+/// should take at least a few microseconds.
 pub fn map<T: Send, U: Send>(
     tasks: impl IntoIterator<Item = T>,
     work: impl Fn(T) -> U + Sync,

@@ -96,7 +96,8 @@ impl<F: ScalarField> Element<F> {
         i32::try_from(value).map_or(Long(value), Short)
     }
 
-    /// Returns the result of a bitwise operator: the lower [`Self::BITS`] bits of `value`, modulo r.
+    /// Returns the result of a bitwise operator: the lower [`Self::BITS`] bits of `value`, modulo
+    /// r.
     #[inline]
     fn from_bits(value: U256) -> Self {
         let value = value & (U256::MAX >> (U256::BITS - Self::BITS));

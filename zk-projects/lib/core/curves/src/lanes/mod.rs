@@ -15,7 +15,8 @@
 //! So each operation states two bounds, and each caller shows that it keeps them:
 //!
 //! - The *value* is below a multiple of p.
-//! - The *load* is k if each limb is at most k times its largest value. A number with load 1 is *carried*.
+//! - The *load* is k if each limb is at most k times its largest value. A number with load 1 is
+//!   *carried*.
 //!
 //! The comments write both as `(5.5 p, load 3)`. [`Plain`] always reduces, and so keeps any bound.
 //!

@@ -4,14 +4,17 @@ use ark_ec::{AffineRepr, CurveGroup};
 use ark_ff::Field;
 use curves::encoding::Point;
 use curves::fft::root_of_unity;
+use ptau::List;
 use ptau::binary::{Sections, Writer};
 use ptau::ceremony::{CeremonyError, Quiet};
 use ptau::powers::{self, InvalidPowers, PowersProblem, Secret};
 use ptau::source::Source;
-use ptau::List;
 
 use super::E;
-use super::common::{Fr, G1Affine, G2Affine, Powers, Ptau, g1_has_cofactor, leave_subgroup, double, file_of, outside_of_subgroup, prepared, seeded, verify_file};
+use super::common::{
+    Fr, G1Affine, G2Affine, Powers, Ptau, double, file_of, g1_has_cofactor, leave_subgroup,
+    outside_of_subgroup, prepared, seeded, verify_file,
+};
 use super::golden::golden;
 
 type PowersContribution = ptau::PowersContribution<E>;

@@ -1,21 +1,23 @@
 //! The tests of this crate as one program, so that dependencies are linked once.
 
+#![expect(clippy::duplicate_mod, reason = "each curve compiles the same tests")]
 #![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
 
-/// Runs the tests of the listed modules on the curve `E`.
-macro_rules! on_curve {
-    ($name:ident, $curve:ident) => {
-        #[path = "."]
-        #[allow(clippy::duplicate_mod, reason = "each curve has its own copy")]
-        mod $name {
-            pub(crate) type E = curves::$curve;
+// The same tests run on each curve `E`. A macro would hide their files from rustfmt.
+#[path = "."]
+mod bn254 {
+    pub(crate) type E = curves::Bn254;
 
-            mod changes;
-            mod common;
-            mod golden;
-        }
-    };
+    mod changes;
+    mod common;
+    mod golden;
 }
 
-on_curve!(bn254, Bn254);
-on_curve!(bls12_381, Bls12_381);
+#[path = "."]
+mod bls12_381 {
+    pub(crate) type E = curves::Bls12_381;
+
+    mod changes;
+    mod common;
+    mod golden;
+}
