@@ -52,6 +52,10 @@ fn check_zkey<E: Curve>(data: &[u8]) {
     let Ok(key) = zkey::read_for::<E>(data) else {
         return;
     };
+    if let Ok(key) = zkey::read(data) {
+        assert_eq!(zkey::read_verifying_key(data), Ok(key.verifying));
+    }
+
     let mut out = Vec::new();
     zkey::write(&key, &mut out).expect("names from a file fit into a file");
     assert_eq!(zkey::read_for::<E>(&out).as_ref(), Ok(&key));
