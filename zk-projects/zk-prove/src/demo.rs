@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use alloy_primitives::{Address, U256};
 use application::{CheckedKeyCache, Profile, milliseconds};
-use ark_bn254::Fr;
+use curves::{Curve, Fr, with_curve};
 use proof::key::{Origin, VerifyingKey};
 use proof::prove::Backend;
 use proof::solidity;
@@ -99,7 +99,16 @@ pub(crate) fn run_applications(
 }
 
 fn run_circuit(name: &Path, input: &Path, output: Output) -> Result<CommandStatus, CliError> {
-    let program = Source::open(name)?.program::<curves::Bn254>()?;
+    let source = Source::open(name)?;
+    with_curve!(source.curve(), E => prove_and_verify::<E>(source, input, output))
+}
+
+fn prove_and_verify<E: Curve>(
+    source: Source,
+    input: &Path,
+    output: Output,
+) -> Result<CommandStatus, CliError> {
+    let program = source.program::<E>()?;
     let input = paths::read_private(input)?;
     let directory = paths::temporary_directory()?;
     let keys = KeyDirectory::new(directory.path());
@@ -112,7 +121,7 @@ fn run_circuit(name: &Path, input: &Path, output: Output) -> Result<CommandStatu
         Backend::Keyproof,
         &CheckedKeyCache::disabled(),
     )?;
-    let (verifier, _) = keys.load_verifier(None)?;
+    let (verifier, _) = keys.load_verifier_for(None)?;
     let (gas, _) = call_verifier(verifier.key(), &proved.proof, &proved.public)?;
     drop(spinner);
 
@@ -125,10 +134,10 @@ fn run_circuit(name: &Path, input: &Path, output: Output) -> Result<CommandStatu
 
 /// Verifies a proof in a new contract. Returns the gas of the call, and the size of the contract in
 /// bytes.
-pub(crate) fn call_verifier(
-    key: &VerifyingKey,
-    proof: &Proof,
-    public: &[Fr],
+pub(crate) fn call_verifier<E: Curve>(
+    key: &VerifyingKey<E>,
+    proof: &Proof<E>,
+    public: &[Fr<E>],
 ) -> application::Result<(u64, usize)> {
     let sender = Address::repeat_byte(1);
     let block = Block {

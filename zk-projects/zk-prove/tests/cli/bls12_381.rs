@@ -39,6 +39,13 @@ fn ceremony_leads_to_a_verified_proof() {
 }
 
 #[test]
+fn demo_verifies_a_proof_in_a_contract() {
+    let script = "
+        zk-prove demo circuit.r1cs --input input.json | grep 'accepted the proof'";
+    Shell::new().run(&[FILES, script].concat());
+}
+
+#[test]
 fn files_of_different_curves_are_refused_by_name() {
     let script = r#"
         mixed() { refused 'for BN254, but must be for BLS12-381' zk-prove "$@"; }
