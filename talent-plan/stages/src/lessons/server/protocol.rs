@@ -180,7 +180,7 @@ const COMPACTS: Rule = Rule {
 };
 
 const SURVIVES_COMPACTION: Rule = Rule {
-    why: "writes that follow a compaction must survive a restart too.",
+    why: "after a compaction, the keydir needs the offsets in the new log, and later writes must survive a restart too.",
     hint: Hint {
         question: "Compaction renames a new file over the log. Which file does your open handle refer to afterwards?",
         idea: "It still refers to the old file, which has lost its name and disappears with the process. Reopen the log after the rename, and give the keydir the offsets in the new file.",
@@ -225,7 +225,9 @@ pub(super) fn compaction(trial: &Trial) -> StageResult {
 
     session.rule = &SURVIVES_COMPACTION;
     session.call(client, &["GET", "before"], &bulk("1"))?;
+    session.call(client, &["GET", "large"], &bulk(&value))?;
     session.call(client, &["SET", "after", "2"], OK)?;
+    session.call(client, &["GET", "after"], &bulk("2"))?;
     session.call(client, &["DEL", "removed"], ":1\r\n")?;
 
     let (mut session, client) = session.restart()?;
