@@ -5,7 +5,7 @@ import { Rejection } from "./rejection.js";
 const MAX_LENGTH = 254;
 
 /** Unicode's default ignorable characters, and three blank characters that it classifies as letters or marks. */
-const INVISIBLE = /[\p{Default_Ignorable_Code_Point}\u{13441}\u{13442}\u{16fe4}]/gu;
+const INVISIBLE = /[\u{16fe4}\u{13441}\u{13442}\p{Default_Ignorable_Code_Point}]/gu;
 
 /** The invisible characters that select the shape of a letter, as the zero-width non-joiner does in Persian. */
 const SHAPING = /[\p{Join_Control}\p{Variation_Selector}]/u;
