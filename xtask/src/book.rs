@@ -255,7 +255,7 @@ mod tests {
         let text =
             "[a](../Cargo.toml) [b](../xtask) [c](other.md#x) ![d](p.svg) [e](https://example.org)";
         assert_eq!(
-            with_book_links(Path::new("docs/README.md"), text),
+            with_book_links(Path::new("docs/glossary.md"), text),
             "[a](../Cargo.toml.html) [b](../xtask/index.html) [c](other.md#x) ![d](p.svg) [e](https://example.org)"
         );
     }

@@ -44,8 +44,8 @@ mod tests {
 
     #[test]
     fn pages_are_found_in_sentences_and_relative_paths() {
-        let text = "See docs/README.md. Or `../../docs/glossary.md#cluster`, but not a/docs/b.md.";
-        let expected = ["docs/README.md", "docs/glossary.md"].map(Path::new);
+        let text = "See docs/zk/noir.md. Or `../../docs/glossary.md#cluster`, but not a/docs/b.md.";
+        let expected = ["docs/zk/noir.md", "docs/glossary.md"].map(Path::new);
         assert_eq!(Vec::from_iter(pages(text)), expected);
     }
 }

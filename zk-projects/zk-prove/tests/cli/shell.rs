@@ -20,7 +20,7 @@ const SKIPPED: [&str; 5] = [
 /// The line that compiles a Noir program, and its replacement, which copies the same program from
 /// the samples.
 const COMPILE_NOIR: [&str; 2] = [
-    r#"node "$SOURCES/zk-projects/lib/frontends/noir/compile.cjs""#,
+    "nargo compile",
     r#"samples="$SOURCES/zk-projects/lib/frontends/noir/samples"; cmp "$samples/age.nr" src/main.nr; install -D "$samples/age.json" target/age.json"#,
 ];
 
@@ -162,6 +162,7 @@ impl Shell {
         let mut command = Command::new(program);
         command.current_dir(self.path()).env_clear();
         command.env("PATH", path).env("SOURCES", root());
+        command.env("FOUNDRY_SOLC", root().join("smart-contracts/solc.mjs"));
         command.envs(directories.map(|name| (name, self.path())));
         if let Some(url) = &self.node_url {
             command.env("ETH_RPC_URL", url);

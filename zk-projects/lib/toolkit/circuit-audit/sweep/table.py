@@ -1,15 +1,14 @@
-"""Prints a table of the verdict and the processor time of two versions of the audit. Fails if a verdict became worse.
+"""Prints a table of the verdict and the processor time of the audit.
 
-Usage: python3 table.py OLD_ZK_PROVE NEW_ZK_PROVE WORK_DIRECTORY > results.md
+Usage: python3 table.py ZK_PROVE WORK_DIRECTORY > results.md
 
-Build both programs with the same profile. Both get the constraints and a witness of each template of circomlib, and no witness generator.
+The program gets the constraints and a witness of each template of circomlib, and no witness generator.
 """
 
 import json
 import os
 import subprocess
 import sys
-from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -44,35 +43,29 @@ def circomlib(work):
             yield f"{file}: {name}", [alone] + (["--wtns", witness] if witness.exists() else [])
 
 
-def table(title, circuits, programs):
-    """Prints the table of some circuits. Returns the names of those whose verdict became worse."""
-    print(f"\n## {title}\n\n| circuit | constraints | before | seconds | after | seconds |\n|---|--:|---|--:|---|--:|")
-    counts, totals, worse = [Counter(), Counter()], [0, 0], []
+def table(title, circuits, program):
+    """Prints the table of some circuits."""
+    print(f"\n## {title}\n\n| circuit | constraints | verdict | seconds |\n|---|--:|---|--:|")
     with ThreadPoolExecutor() as pool:
-        runs = [(name, [pool.submit(measure, program, arguments) for program in programs]) for name, arguments in circuits]
-    for name, both in runs:
-        cells, verdicts = [], []
-        for at, run in enumerate(both):
-            report, seconds = run.result()
-            verdicts.append(VERDICTS[report["verdict"]])
-            counts[at][verdicts[at]] += 1
-            totals[at] += seconds
-            has_findings = report["findings"] and report["verdict"] != "freedom"
-            cells += [verdicts[at] + (", with findings" if has_findings else ""), f"{seconds:.2f}"]
-        if verdicts[0] != "undecided" and cells[2] != cells[0]:
-            worse.append(name)
-        print(f"| {name} | {report['constraints']} | {' | '.join(cells)} |", flush=True)
-    sums = [f"{count.total() - count['undecided']} decided | {total:.1f}" for count, total in zip(counts, totals)]
-    print(f"| **all {counts[0].total()}** | | {' | '.join(sums)} |")
-    return worse
+        runs = [(name, pool.submit(measure, program, arguments)) for name, arguments in circuits]
+
+    decided = 0
+    total = 0
+    for name, run in runs:
+        report, seconds = run.result()
+        decided += report["verdict"] != "undecided"
+        total += seconds
+        has_findings = report["findings"] and report["verdict"] != "freedom"
+        verdict = VERDICTS[report["verdict"]] + (", with findings" if has_findings else "")
+        print(f"| {name} | {report['constraints']} | {verdict} | {seconds:.2f} |", flush=True)
+    print(f"| **all {len(runs)}** | | {decided} decided | {total:.1f} |")
 
 
-def main(old, new, work):
-    print("# Verdicts and times of the audit\n\n[`table.py`](table.py) writes this page. [The audit's page](../../../../../docs/zk/audit.md#results) sums up the columns `after`, which are from the newer of two builds.")
-    worse = table("Built-in statements", own_circuits(new), [old, new])
-    worse += table("Templates of circomlib 2.0.5", circomlib(Path(work).resolve()), [old, new])
-    return f"worse than before: {', '.join(worse)}" if worse else None
+def main(program, work):
+    print("# Verdicts and times of the audit\n\n[`table.py`](table.py) writes this page. [The audit's page](../../../../../docs/zk/audit.md#results) sums it up.")
+    table("Built-in statements", own_circuits(program), program)
+    table("Templates of circomlib 2.0.5", circomlib(Path(work).resolve()), program)
 
 
 if __name__ == "__main__":
-    sys.exit(main(*sys.argv[1:]) if len(sys.argv) == 4 else __doc__)
+    sys.exit(main(*sys.argv[1:]) if len(sys.argv) == 3 else __doc__)
