@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Command;
 
+use procfs_core::{CpuInfo, FromRead, Meminfo, MountEntry};
 use serde::Serialize;
 use test_support::root;
 
@@ -40,14 +41,21 @@ impl Machine {
     pub(crate) fn read(dir: &Path) -> Self {
         let version = |program| version_in(&output_of(program, &["--version"]));
         let peers = PEERS.map(|program| (program, version(program)));
+
+        let processors = CpuInfo::from_file("/proc/cpuinfo").ok();
+        let processor = processors.as_ref().and_then(|all| all.model_name(0));
+        let memory =
+            Meminfo::from_file("/proc/meminfo").map(|memory| memory.mem_total as f64 / GIB);
+        let mounts = Vec::from_file("/proc/mounts").unwrap_or_default();
+
         Self {
             date: output_of("date", &["-u", "+%Y-%m-%d"]),
             commit: output_of("git", &["describe", "--always", "--dirty", "--abbrev=12"]),
             cores: std::thread::available_parallelism().map_or(0, Into::into),
-            processor: field(&read("/proc/cpuinfo"), "model name"),
-            memory: in_gib(&field(&read("/proc/meminfo"), "MemTotal")),
+            processor: processor.unwrap_or(UNKNOWN).to_owned(),
+            memory: memory.map_or_else(|_| UNKNOWN.to_owned(), |gib| format!("{gib:.0} GiB")),
             kernel: version_in(&read("/proc/sys/kernel/osrelease")),
-            file_system: file_system(&read("/proc/mounts"), dir),
+            file_system: file_system(&mounts, dir).to_owned(),
             rustc: version("rustc"),
             load: or_unknown(read("/proc/loadavg").split(' ').next().unwrap_or_default()),
             peers: peers.into(),
@@ -82,6 +90,7 @@ impl Machine {
 }
 
 const UNKNOWN: &str = "unknown";
+const GIB: f64 = (1 << 30) as f64;
 
 fn or_unknown(text: &str) -> String {
     match text.trim() {
@@ -98,14 +107,6 @@ fn version_in(text: &str) -> String {
             .find(|number| number.contains('.'))
             .unwrap_or_default(),
     )
-}
-
-/// Converts a size such as "24681188 kB" to whole GiB.
-fn in_gib(size: &str) -> String {
-    match size.trim_end_matches(" kB").parse::<f64>() {
-        Ok(kib) => format!("{:.0} GiB", kib / f64::from(1 << 20)),
-        Err(_) => UNKNOWN.to_owned(),
-    }
 }
 
 fn read(path: impl AsRef<Path>) -> String {
@@ -127,27 +128,13 @@ fn output_of(program: &str, arguments: &[&str]) -> String {
     }
 }
 
-/// Returns the value of the line `name: value`. Files such as `/proc/cpuinfo` have this format.
-fn field(text: &str, name: &str) -> String {
-    text.lines()
-        .filter_map(|line| line.split_once(':'))
-        .find(|(key, _)| key.trim() == name)
-        .map_or_else(|| UNKNOWN.to_owned(), |(_, value)| or_unknown(value))
-}
-
-/// Returns the type of the file system that contains `dir`. `mounts` is the content of
-/// `/proc/mounts`.
-fn file_system(mounts: &str, dir: &Path) -> String {
+/// Returns the type of the file system that contains `dir`.
+fn file_system<'a>(mounts: &'a [MountEntry], dir: &Path) -> &'a str {
     mounts
-        .lines()
-        .filter_map(|line| {
-            // A line begins with the device, the mount point and the type.
-            let mut fields = line.split(' ').skip(1);
-            Some((fields.next()?, fields.next()?))
-        })
-        .filter(|(point, _)| dir.starts_with(point))
-        .max_by_key(|(point, _)| point.len())
-        .map_or_else(|| UNKNOWN.to_owned(), |(_, kind)| kind.to_owned())
+        .iter()
+        .filter(|mount| dir.starts_with(&mount.fs_file))
+        .max_by_key(|mount| mount.fs_file.len())
+        .map_or(UNKNOWN, |mount| &mount.fs_vfstype)
 }
 
 #[cfg(test)]
@@ -157,18 +144,11 @@ mod tests {
     #[test]
     fn file_system_is_found_by_the_longest_mount_point() {
         let mounts = "a / ext4 rw 0 0\nb /mnt tmpfs rw 0 0\nc /mnt/deep xfs rw 0 0\n";
-        let kind = |dir: &str| file_system(mounts, Path::new(dir));
+        let mounts = Vec::from_read(mounts.as_bytes()).unwrap();
+        let kind = |dir: &str| file_system(&mounts, Path::new(dir));
         assert_eq!(kind("/mnt/deep/data"), "xfs");
         assert_eq!(kind("/mnt/other"), "tmpfs");
         assert_eq!(kind("/mntshop"), "ext4");
-        assert_eq!(file_system("", Path::new("/")), UNKNOWN);
-    }
-
-    #[test]
-    fn fields_of_linux_proc_files_are_read_by_name() {
-        let cpuinfo =
-            "processor\t: 0\nmodel name\t: Some Processor\nmodel name\t: Some Processor\n";
-        assert_eq!(field(cpuinfo, "model name"), "Some Processor");
-        assert_eq!(field(cpuinfo, "other"), UNKNOWN);
+        assert_eq!(file_system(&[], Path::new("/")), UNKNOWN);
     }
 }

@@ -31,7 +31,6 @@ mod settings;
 mod shared_store;
 mod slow_disk;
 mod stores;
-mod svg;
 #[cfg(feature = "tikv")]
 mod tikv;
 #[cfg(feature = "tikv")]

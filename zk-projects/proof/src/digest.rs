@@ -30,9 +30,7 @@ impl Digest {
 
 impl fmt::Display for Digest {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0
-            .iter()
-            .try_for_each(|byte| write!(formatter, "{byte:02x}"))
+        formatter.write_str(&hex::encode(self.0))
     }
 }
 
@@ -45,13 +43,9 @@ impl Serialize for Digest {
 impl<'de> Deserialize<'de> for Digest {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
-        let is_digit = |byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
-        if text.len() != 64 || !text.bytes().all(is_digit) {
-            return Err(Error::custom("expected 64 lower-case hexadecimal digits"));
+        match hex::FromHex::from_hex(&text) {
+            Ok(bytes) if !text.contains(char::is_uppercase) => Ok(Self(bytes)),
+            _ => Err(Error::custom("expected 64 lower-case hexadecimal digits")),
         }
-
-        let byte =
-            |index: usize| u8::from_str_radix(&text[2 * index..][..2], 16).expect("two digits");
-        Ok(Self(std::array::from_fn(byte)))
     }
 }

@@ -68,7 +68,14 @@ pub(super) fn svg(bars: &[Bar]) -> String {
         r##"<path d="M{equal} {GAP}V{height}" stroke="#444"/>"##
     ));
 
-    crate::svg::image(WIDTH, height, &shapes)
+    format!(
+        r#"<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {height}" width="{WIDTH}" font-family="sans-serif" font-size="13">
+<rect width="{WIDTH}" height="{height}" fill="white"/>
+{}
+</svg>
+"#,
+        shapes.join("\n")
+    )
 }
 
 #[cfg(test)]

@@ -6,12 +6,13 @@ pub(crate) mod many_keys;
 pub(crate) mod rates;
 pub(crate) mod steady_state;
 
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::thread;
 use std::time::Duration;
 
+use procfs_core::FromRead;
+use procfs_core::process::Stat;
 use tempfile::TempDir;
 use test_support::{Process, free_ports, is_installed, poll};
 
@@ -247,11 +248,9 @@ pub(crate) fn wait_until(
     outcome.ok_or_else(|| format!("timed out while waiting for {event}"))?
 }
 
-/// Returns the processor time of `process` and of its children that have ended: the sum of `utime`,
-/// `stime`, `cutime` and `cstime` in proc_pid_stat(5).
+/// Returns the processor time of `process` and of its children that have ended.
 pub(crate) fn processor_seconds(process: &Process) -> Result<f64> {
-    let stat = fs::read_to_string(format!("/proc/{}/stat", process.id()))?;
-    // They are the fields 14 to 17.
-    let ticks = stat.split(' ').skip(13).take(4).flat_map(str::parse::<f64>);
-    Ok(ticks.sum::<f64>() / TICKS_PER_SECOND)
+    let stat = Stat::from_file(format!("/proc/{}/stat", process.id()))?;
+    let ticks = (stat.utime + stat.stime) as f64 + (stat.cutime + stat.cstime) as f64;
+    Ok(ticks / TICKS_PER_SECOND)
 }

@@ -1,15 +1,17 @@
 //! A line chart with two logarithmic axes, as an SVG image.
 
-/// Sizes in pixels.
-const WIDTH: f64 = 720.0;
-const HEIGHT: f64 = 400.0;
-const LEFT: f64 = 60.0;
-const RIGHT: f64 = 620.0;
-const TOP: f64 = 40.0;
-const BOTTOM: f64 = 350.0;
-const TEXT_HEIGHT: f64 = 14.0;
+use std::path::Path;
 
-const COLOURS: [&str; 4] = ["#2b6cb0", "#c05621", "#2f855a", "#6b46c1"];
+use plotters::prelude::*;
+
+use crate::error::Result;
+
+const COLOURS: [RGBColor; 4] = [
+    RGBColor(43, 108, 176),
+    RGBColor(192, 86, 33),
+    RGBColor(47, 133, 90),
+    RGBColor(107, 70, 193),
+];
 
 /// The results of one prover.
 pub(super) struct Line {
@@ -18,67 +20,43 @@ pub(super) struct Line {
     pub(super) points: Vec<(u32, f64)>,
 }
 
-/// Draws the lines, each with its name at its end.
-pub(super) fn svg(title: &str, lines: &[Line]) -> String {
+/// Draws the lines with a legend into the file at `path`.
+pub(super) fn draw(path: &Path, title: &str, lines: &[Line]) -> Result<()> {
     let points = || lines.iter().flat_map(|line| &line.points);
-    let sizes = || points().map(|(log2, _)| *log2);
-    let first = sizes().min().unwrap_or(0);
-    let last = sizes().max().unwrap_or(0);
-    let exponents = || points().map(|(_, value)| value.log10());
-    let low = exponents().fold(f64::MAX, f64::min).floor();
-    let high = exponents().fold(low, f64::max).floor() + 1.0;
+    let first = points().map(|(log2, _)| *log2).min().unwrap_or(0);
+    let last = points().map(|(log2, _)| *log2).fold(first + 1, u32::max);
+    let low = points()
+        .map(|(_, value)| *value)
+        .reduce(f64::min)
+        .unwrap_or(1.0);
+    let high = points().map(|(_, value)| *value).fold(low, f64::max);
 
-    // Convert the logarithms to pixels.
-    let step = (RIGHT - LEFT) / f64::from((last - first).max(1));
-    let x = |log2: u32| (LEFT + f64::from(log2 - first) * step).round();
-    let y = |exponent: f64| (BOTTOM - (exponent - low) / (high - low) * (BOTTOM - TOP)).round();
+    let image = SVGBackend::new(path, (720, 400)).into_drawing_area();
+    image.fill(&WHITE)?;
+    let mut chart = ChartBuilder::on(&image)
+        .caption(format!("{title} (logarithmic scales)"), ("sans-serif", 18))
+        .margin(20)
+        .set_left_and_bottom_label_area_size(45)
+        .build_cartesian_2d(first..last, (low / 3.0..high * 3.0).log_scale())?;
+    chart
+        .configure_mesh()
+        .x_desc("constraints")
+        .x_label_formatter(&|log2| format!("2^{log2}"))
+        .draw()?;
 
-    let mut shapes = vec![
-        format!(r#"<text x="8" y="20" font-weight="bold">{title} (logarithmic scales)</text>"#),
-        format!(r#"<text x="{RIGHT}" y="{BOTTOM}" dy="42" text-anchor="end">constraints</text>"#),
-    ];
-    for exponent in low as i32..=high as i32 {
-        let y = y(exponent.into());
-        let label = 10_f64.powi(exponent);
-        shapes.push(format!(
-            r##"<path d="M{LEFT} {y}H{RIGHT}" stroke="#ddd"/><text x="{LEFT}" y="{y}" dx="-8" dy="4" text-anchor="end">{label}</text>"##
-        ));
-    }
-    for log2 in first..=last {
-        let x = x(log2);
-        shapes.push(format!(
-            r#"<text x="{x}" y="{BOTTOM}" dy="22" text-anchor="middle">2<tspan dy="-5" font-size="10">{log2}</tspan></text>"#
-        ));
-    }
-
-    let mut names: Vec<(f64, f64)> = Vec::new();
     for (Line { name, points }, colour) in lines.iter().zip(COLOURS.iter().cycle()) {
-        let to_pixels = |(log2, value): &(u32, f64)| (x(*log2), y(value.log10()));
-        let mut corners = String::new();
-        for (x, y) in points.iter().map(to_pixels) {
-            corners += &format!("{x},{y} ");
-            shapes.push(format!(
-                r#"<circle cx="{x}" cy="{y}" r="4" fill="{colour}"/>"#
-            ));
-        }
-
-        let Some((x, mut y)) = points.last().map(to_pixels) else {
-            continue;
-        };
-        // Move the name below the earlier names that it would cover.
-        while let Some((_, other_y)) = names
-            .iter()
-            .find(|(other_x, other_y)| *other_x == x && (other_y - y).abs() < TEXT_HEIGHT)
-        {
-            y = other_y + TEXT_HEIGHT;
-        }
-        names.push((x, y));
-        shapes.push(format!(
-            r#"<polyline points="{corners}" fill="none" stroke="{colour}" stroke-width="2"/><text x="{x}" y="{y}" dx="9" dy="4" fill="{colour}">{name}</text>"#
-        ));
+        let style = colour.filled().stroke_width(2);
+        chart
+            .draw_series(LineSeries::new(points.clone(), style).point_size(4))?
+            .label(*name)
+            .legend(move |(x, y)| Circle::new((x + 10, y), 4, style));
     }
-
-    crate::svg::image(WIDTH, HEIGHT, &shapes)
+    chart
+        .configure_series_labels()
+        .position(SeriesLabelPosition::UpperLeft)
+        .background_style(WHITE)
+        .draw()?;
+    Ok(image.present()?)
 }
 
 #[cfg(test)]
@@ -86,9 +64,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn equal_factors_have_equal_distances() {
-        let points = vec![(14, 1.0), (15, 10.0), (16, 100.0), (18, 1000.0)];
-        let image = svg("Time", &[Line { name: "a", points }]);
-        assert!(image.contains("60,350 200,273 340,195 620,118 "), "{image}");
+    fn single_measurement_is_drawn_with_its_name() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let line = Line {
+            name: "gnark",
+            points: vec![(14, 0.5)],
+        };
+        draw(file.path(), "Time", &[line]).unwrap();
+
+        let image = std::fs::read_to_string(file.path()).unwrap();
+        assert!(image.contains("gnark") && image.contains("2^14"), "{image}");
     }
 }

@@ -179,8 +179,7 @@ fn write_plots(
             lines.push(Line { name, points });
         }
 
-        let svg = plot::svg(plot.title, &lines);
-        std::fs::write(dir.join(plot.file), svg).map_err(cannot("write a plot"))?;
+        plot::draw(&dir.join(plot.file), plot.title, &lines).map_err(cannot("write a plot"))?;
     }
     Ok(())
 }

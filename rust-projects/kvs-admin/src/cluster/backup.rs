@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use storage::file::partial_path;
 
 use crate::backup::{create_locked, publish};
-use crate::cluster::report::{BackupReport, hex};
+use crate::cluster::report::BackupReport;
 use crate::failure::Failure;
 use crate::progress::Progress;
 
@@ -42,7 +42,7 @@ impl From<&pb::BackupHead> for Head {
         Self {
             version: VERSION,
             name: head.name.clone(),
-            cluster: hex(&head.cluster),
+            cluster: hex::encode(&head.cluster),
             term: head.term,
             index: head.index,
             format: head.format,

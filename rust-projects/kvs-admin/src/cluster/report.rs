@@ -6,11 +6,6 @@ use std::path::Path;
 use kvstore_raft::messages as pb;
 use serde::Serialize;
 
-/// Returns the id of a cluster in hexadecimal.
-pub(super) fn hex(cluster: &[u8]) -> String {
-    cluster.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 /// The result of a command that has changed the members or the leader of a cluster.
 #[derive(Debug, Serialize)]
 pub(crate) struct Done {
@@ -146,7 +141,7 @@ impl Status {
         let member = |member| Member::new(view, member, replies);
         Self {
             name: view.name.clone(),
-            cluster: hex(&view.cluster),
+            cluster: hex::encode(&view.cluster),
             asked: asked.to_owned(),
             node: view.node,
             leader: (view.leader != 0).then_some(view.leader),

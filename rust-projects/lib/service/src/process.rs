@@ -3,6 +3,8 @@
 use std::path::Path;
 use std::{fs, io};
 
+use procfs_core::FromRead;
+use procfs_core::process::Stat;
 use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -25,21 +27,13 @@ pub struct Usage {
 impl Usage {
     /// Returns the current values; `None` if the system has no `/proc`.
     pub fn read() -> Option<Self> {
-        let read = |path| fs::read_to_string(path).ok();
-        Self::parse(&read("/proc/self/status")?, &read("/proc/self/stat")?)
-    }
-
-    fn parse(status: &str, stat: &str) -> Option<Self> {
-        // The times are fields 14 and 15; see `man 5 proc`. Field 2 is the program's name in
-        // parentheses, and may contain spaces.
-        let (_, after_name) = stat.rsplit_once(')')?;
-        let mut fields = after_name.split_whitespace().skip(11);
-        let mut seconds = || Some(fields.next()?.parse::<f64>().ok()? / TICKS_PER_SECOND);
+        let status = fs::read_to_string("/proc/self/status").ok()?;
+        let stat = Stat::from_file("/proc/self/stat").ok()?;
         Some(Self {
-            resident_bytes: size_field(status, "VmRSS:")?,
-            peak_resident_bytes: size_field(status, "VmHWM:")?,
-            user_seconds: seconds()?,
-            system_seconds: seconds()?,
+            resident_bytes: size_field(&status, "VmRSS:")?,
+            peak_resident_bytes: size_field(&status, "VmHWM:")?,
+            user_seconds: stat.utime as f64 / TICKS_PER_SECOND,
+            system_seconds: stat.stime as f64 / TICKS_PER_SECOND,
         })
     }
 }
@@ -100,7 +94,9 @@ fn control_group_limit(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
     limits.into_iter().min()
 }
 
-/// Returns the size after `name` in the `text` of a file in `/proc`, in bytes.
+/// Returns the size after `name` in the `text` of a file in `/proc`, in bytes. The parsers of
+/// `procfs_core` would fail if an unrelated field is missing, and the memory limit needs these
+/// sizes.
 fn size_field(text: &str, name: &str) -> Option<u64> {
     let (_, rest) = text.split_once(name)?;
     let kib: u64 = rest.split_whitespace().next()?.parse().ok()?;
@@ -139,14 +135,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn usage_is_converted_to_bytes_and_seconds() {
-        let stat = "1 (a) b) S 4 5 6 7 8 9 10 11 12 13 150 25 16";
-        let usage = Usage::parse("VmHWM:\t 3 kB\nVmRSS:\t 2 kB\n", stat).unwrap();
-        assert_eq!(
-            (usage.resident_bytes, usage.peak_resident_bytes),
-            (2048, 3072)
-        );
-        assert_eq!((usage.user_seconds, usage.system_seconds), (1.5, 0.25));
+    fn sizes_are_converted_to_bytes() {
+        let status = "VmHWM:\t 3 kB\nVmRSS:\t 2 kB\n";
+        assert_eq!(size_field(status, "VmRSS:"), Some(2048));
     }
 
     fn limit_with(files: &[(&str, &str)]) -> Option<u64> {

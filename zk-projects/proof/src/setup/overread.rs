@@ -131,8 +131,7 @@ mod tests {
             let low = (G1Affine::generator() * Fr::from(multiple)).into_affine();
             let mut bytes = Vec::new();
             difference::<Bn254>(power, low).write_uncompressed(&mut bytes);
-            let found: Vec<_> = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
-            assert_eq!(found.concat(), expected);
+            assert_eq!(hex::encode(bytes), expected);
         }
     }
 }

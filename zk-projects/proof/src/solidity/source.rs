@@ -68,7 +68,7 @@ pub(super) fn render(
     let (fixed, input_length) = point_lengths(curve);
     let fixed = fixed.map(|(name, length)| (name.to_owned(), length));
     let of_inputs = (1..=names.len()).map(|index| (format!("IC{index}"), input_length));
-    let mut key = key.iter().map(hex);
+    let mut key = key.iter().map(hex::encode);
     let points = fixed.into_iter().chain(of_inputs);
     let points = points.map(|(name, length)| (name, key.by_ref().take(length).collect()));
 
@@ -80,7 +80,7 @@ pub(super) fn render(
         names,
         input_words,
         in_array: abi.has_array(input_words),
-        setup: hex(setup),
+        setup: hex::encode(setup),
     };
     Ok(format!("{source}\n"))
 }
@@ -123,10 +123,6 @@ impl Source {
         let conditions = self.names.iter().map(|name| format!("gt({name}, LAST)"));
         conditions.reduce(|any, next| format!("or({any}, {next})"))
     }
-}
-
-fn hex(word: &Word) -> String {
-    word.map(|byte| format!("{byte:02x}")).concat()
 }
 
 /// Converts a name to camel case. Fails if the result is not a valid name in Solidity.

@@ -9,6 +9,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use command_line::secrets;
+use procfs_core::process::{Stat, Status};
+use procfs_core::{CpuInfo, FromRead};
 use proof::files::json;
 use proof::solidity;
 use serde::Serialize;
@@ -280,33 +282,22 @@ fn median(values: impl IntoIterator<Item = f64>) -> Option<f64> {
     values.get(values.len().saturating_sub(1) / 2).copied()
 }
 
-/// Returns the value of a field in a file of Linux that has lines of the form `name: value`.
-fn field(file: &str, name: &str) -> Option<String> {
-    let text = fs::read_to_string(file).ok()?;
-    let line = text.lines().find(|line| line.starts_with(name))?;
-    let (_, value) = line.split_once(':')?;
-    Some(value.trim().to_owned())
-}
-
 fn peak_memory_bytes(process: u32) -> Option<f64> {
-    let peak = field(&format!("/proc/{process}/status"), "VmHWM")?;
-    Some(peak.strip_suffix(" kB")?.parse::<f64>().ok()? * 1024.0)
+    let status = Status::from_file(format!("/proc/{process}/status")).ok()?;
+    Some(status.vmhwm? as f64 * 1024.0)
 }
 
-/// Returns the processor time of all child processes that have ended: `cutime` and `cstime` of
-/// proc(5), which count in units of 10 ms.
+/// Returns the CPU time of all child processes that have ended. Linux counts it in units of 10 ms.
 fn children_processor_ms() -> Option<f64> {
-    let stat = fs::read_to_string("/proc/self/stat").ok()?;
-    let (_, after_name) = stat.rsplit_once(") ")?;
-    // The name is field 2, and may contain spaces. `cutime` and `cstime` are fields 16 and 17.
-    let ticks = after_name.split(' ').skip(13).take(2);
-    ticks.map(|n| Some(n.parse::<f64>().ok()? * 10.0)).sum()
+    let stat = Stat::from_file("/proc/self/stat").ok()?;
+    Some((stat.cutime + stat.cstime) as f64 * 10.0)
 }
 
 /// Returns the name of the processor and the number of its cores.
 pub(super) fn machine() -> String {
-    let name = field("/proc/cpuinfo", "model name");
-    let name = name.unwrap_or_else(|| std::env::consts::ARCH.to_owned());
+    let processors = CpuInfo::from_file("/proc/cpuinfo").ok();
+    let name = processors.as_ref().and_then(|all| all.model_name(0));
+    let name = name.unwrap_or(std::env::consts::ARCH);
     let cores = thread::available_parallelism().map_or(1, usize::from);
     format!("{name}, cores: {cores}")
 }

@@ -24,8 +24,8 @@ async fn list_regions(State(store): State<Arc<Store>>) -> Response {
     let describe = |region: regions::Region| {
         json!({
             "id": region.id,
-            "start_key": hex(&region.start),
-            "end_key": hex(&region.end),
+            "start_key": hex::encode_upper(&region.start),
+            "end_key": hex::encode_upper(&region.end),
             "epoch": {"conf_ver": region.epoch.conf_ver, "version": region.epoch.version},
             "peers": view.registry.members().map(|(node, _)| peer(node)).collect::<Vec<_>>(),
             "leader": view.leadership.leader.map(peer),
@@ -35,9 +35,4 @@ async fn list_regions(State(store): State<Arc<Store>>) -> Response {
     let regions: Vec<_> = regions::all(&view).map(describe).collect();
     let page = json!({"count": regions.len(), "regions": regions});
     ([(CONTENT_TYPE, "application/json")], format!("{page}\n")).into_response()
-}
-
-/// Returns a key in upper-case hexadecimal, as TiKV's placement driver shows it.
-fn hex(key: &[u8]) -> String {
-    key.iter().map(|byte| format!("{byte:02X}")).collect()
 }

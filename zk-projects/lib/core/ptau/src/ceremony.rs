@@ -88,14 +88,7 @@ impl Progress for Quiet {
 /// eight hexadecimal digits.
 #[must_use]
 pub fn format_hash(hash: &[u8; 64]) -> String {
-    let line = |bytes: &[u8]| {
-        let group = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect();
-        bytes
-            .chunks(4)
-            .map(group)
-            .collect::<Vec<String>>()
-            .join(" ")
-    };
+    let line = |bytes: &[u8]| Vec::from_iter(bytes.chunks(4).map(hex::encode)).join(" ");
     hash.chunks(16).map(line).collect::<Vec<_>>().join("\n")
 }
 

@@ -371,10 +371,7 @@ fn word(bytes: &[u8]) -> Option<&str> {
 }
 
 fn hash(password: &[u8]) -> String {
-    Sha256::digest(password)
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect()
+    hex::encode(Sha256::digest(password))
 }
 
 fn checked_hash(hash: &[u8]) -> RuleResult<&str> {

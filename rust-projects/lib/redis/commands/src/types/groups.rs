@@ -599,8 +599,7 @@ fn recount(
 
 /// Returns a name for the group or the consumer of which only the `digest` of its name is left.
 fn recovered_name(digest: &[u8]) -> Bytes {
-    let digits = digest.iter().take(4).map(|byte| format!("{byte:02x}"));
-    format!("{RECOVERED_PREFIX}{}", String::from_iter(digits)).into()
+    format!("{RECOVERED_PREFIX}{:.8}", hex::encode(digest)).into()
 }
 
 /// Returns the value of a record of this module: some numbers, and a name.

@@ -234,9 +234,7 @@ pub(super) fn first_challenge<E: Curve>(power: u32) -> [u8; 64] {
         return hash_generators::<E>(power);
     };
 
-    std::array::from_fn(|index| {
-        u8::from_str_radix(&digits[2 * index..][..2], 16).expect("the file has hexadecimal digits")
-    })
+    hex::FromHex::from_hex(digits).expect("the file has 128 hexadecimal digits in each line")
 }
 
 fn hash_generators<E: Curve>(power: u32) -> [u8; 64] {

@@ -26,8 +26,7 @@ pub fn public_name<E: Curve>(bytes: &[u8]) -> Option<&'static str> {
 }
 
 fn name_in<'a>(list: &'a str, bytes: &[u8]) -> Option<&'a str> {
-    let digest = Blake2b512::digest(bytes);
-    let hash: String = digest.iter().map(|byte| format!("{byte:02x}")).collect();
+    let hash = hex::encode(Blake2b512::digest(bytes));
 
     let mut lines = list.lines();
     lines.find_map(|line| line.strip_prefix(&hash)?.strip_prefix("  "))
