@@ -93,7 +93,7 @@ pub struct Config {
     #[arg(help_heading = "Monitoring")]
     pub metrics_addr: Option<SocketAddr>,
     /// Allow a --metrics-addr that other machines can reach; metrics have no password
-    #[arg(long, requires = "metrics_addr", alias = "metrics-for-anybody")]
+    #[arg(long, requires = "metrics_addr")]
     #[arg(help_heading = "Monitoring")]
     pub metrics_public: bool,
     /// File with the cluster's token in its first line: at least 32 random characters. Needed to

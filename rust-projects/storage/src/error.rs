@@ -120,28 +120,17 @@ pub enum Error {
         /// Owner of the data in the directory.
         found: Owner,
     },
-    /// The directory was written by a newer version of this software, in a format that this version
-    /// cannot read. Use the newer version.
+    /// The directory has a format that this version cannot read.
     #[error(
-        "{dir} was written by a newer version of {owner} (format {found}, this version reads up to {supported}): use that version"
+        "{dir} has format {found} of {owner}, which this version cannot read, so nothing was changed: use the version that wrote it"
     )]
-    NewerFormat {
+    UnknownFormat {
         /// The data directory.
         dir: PathBuf,
         /// Owner of the data in the directory.
         owner: Owner,
         /// Version of the format in the directory.
         found: u32,
-        /// Newest version of the format that this program can read.
-        supported: u32,
-    },
-    /// The directory was written by an earlier server, in a format that this version cannot read.
-    #[error(
-        "{dir} was written by an earlier version, and was not changed: serve it with that version, and move the keys with `kvs-admin copy --from redis://HOST:PORT --to NEW_DIRECTORY`"
-    )]
-    OlderFormat {
-        /// The data directory.
-        dir: PathBuf,
     },
     /// Another process has the directory open. Stop it first.
     #[error("{dir} is in use by another process: stop it first or choose another directory")]

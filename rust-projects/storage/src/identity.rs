@@ -4,7 +4,6 @@
 //! writes any data. An engine refuses a directory that belongs to another owner, and its error
 //! names that owner.
 
-use std::ops::Range;
 use std::path::Path;
 
 use crate::file::FileSystem;
@@ -14,8 +13,6 @@ const FILE_NAME: &str = "KEYPROOF";
 /// The format of an engine's directory after [`Identity::upgrade`]. Its digit differs from that of
 /// format 1 in two bits, so one flipped bit is noticed.
 pub(crate) const UPGRADED_FORMAT: u32 = 8;
-/// The formats of directories in which an earlier server has stored values differently.
-const OLDER_FORMATS: Range<u32> = 2..UPGRADED_FORMAT;
 
 /// Returns whether `dir` is the data directory of a `kvs-node`, or the directory of its state
 /// machine. No other program may change these, because the node would then serve other values than
@@ -110,29 +107,18 @@ impl Identity {
     /// checks the existing one.
     ///
     /// # Errors
-    /// [`Error::WrongEngine`], [`Error::NoEngine`], [`Error::NotRaftLog`], [`Error::NewerFormat`]
-    /// or [`Error::OlderFormat`] when the directory belongs to another owner or version; I/O
-    /// errors.
+    /// [`Error::WrongEngine`], [`Error::NoEngine`], [`Error::NotRaftLog`] or
+    /// [`Error::UnknownFormat`] when the directory belongs to another owner or version; I/O errors.
     pub fn claim(self, files: &dyn FileSystem, dir: &Path) -> Result<()> {
-        let supported = match self.owner {
-            Owner::Engine(_) => self.format.max(UPGRADED_FORMAT),
-            Owner::RaftLog | Owner::Bitcask => self.format,
-        };
-        let older = match self.owner {
-            Owner::Engine(_) => OLDER_FORMATS,
-            Owner::RaftLog | Owner::Bitcask => 1..self.format,
-        };
+        let is_engine = matches!(self.owner, Owner::Engine(_));
+        let is_known = |format| format == self.format || (is_engine && format == UPGRADED_FORMAT);
 
         match Self::read(files, dir)? {
             Some(found) if found.owner != self.owner => Err(self.refuse(dir, found.owner)),
-            Some(found) if found.format > supported => Err(Error::NewerFormat {
+            Some(found) if !is_known(found.format) => Err(Error::UnknownFormat {
                 dir: dir.to_owned(),
                 owner: self.owner,
                 found: found.format,
-                supported,
-            }),
-            Some(found) if older.contains(&found.format) => Err(Error::OlderFormat {
-                dir: dir.to_owned(),
             }),
             Some(_) => Ok(()),
             None => self.record(files, dir),

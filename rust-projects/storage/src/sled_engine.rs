@@ -72,8 +72,8 @@ impl SledEngine {
     /// Opens or creates the data directory `dir`.
     ///
     /// # Errors
-    /// [`Error::Locked`], [`Error::WrongEngine`] and [`Error::NewerFormat`] when this engine cannot
-    /// open the directory; [`Error::Io`] and [`Error::Backend`] from
+    /// [`Error::Locked`], [`Error::WrongEngine`] and [`Error::UnknownFormat`] when this engine
+    /// cannot open the directory; [`Error::Io`] and [`Error::Backend`] from
     /// sled.
     pub fn open(dir: &Path, policy: SyncPolicy) -> Result<Self> {
         RealFs.create_dir_all(dir)?;

@@ -28,8 +28,6 @@ const SERVICE: &str = "zk-prove";
 /// Name of the application and of its deployment.
 const NAME: &str = "password";
 const CONTRACT: &str = "registry";
-/// The store in which earlier versions kept random salts.
-const OLD_SALTS: &str = "password-salts";
 /// Seconds for which a proof is valid.
 const EXPIRES_AFTER_S: u64 = 300;
 
@@ -415,13 +413,6 @@ impl<'a> Credentials<'a> {
 impl<'w> Service<'w> {
     /// Opens the registry. On the built-in chain, the first call deploys it.
     fn open(profile: &'w mut Profile) -> Result<Self> {
-        let salts = profile.reader().directory().join(OLD_SALTS);
-        if salts.exists() {
-            return Err(Error::file(&salts)(
-                "these registrations are from an earlier version: log in with that version, or register again with a new --dir",
-            ));
-        }
-
         let deployment = profile.deployment_or(NAME, |_| Ok(Parameters {}))?;
         let address = deployment.contract(CONTRACT).address;
         Ok(Self { profile, address })

@@ -27,8 +27,6 @@ const LANES: u32 = 4;
 
 const KEY_BYTES: usize = 32;
 const PREFIX: &str = "keyproof-login-key-2-";
-/// The prefix of key files whose user has a random salt.
-const OLD_PREFIX: &str = "keyproof-login-key-1-";
 
 /// An error from the client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -39,11 +37,6 @@ pub enum ClientError {
     /// The text is not a key file.
     #[error(transparent)]
     InvalidKey(#[from] ChecksumTextError),
-    /// The key file has the format of an earlier version.
-    #[error(
-        "the key file is from an earlier version: log in with that version, or register again with a new key file"
-    )]
-    OldKey,
     /// The secrets are not those that the user has registered.
     #[error("the password or the key file is wrong")]
     WrongSecrets,
@@ -83,9 +76,6 @@ impl std::str::FromStr for KeyFile {
     type Err = ClientError;
 
     fn from_str(text: &str) -> Result<Self, ClientError> {
-        if text.trim_start().starts_with(OLD_PREFIX) {
-            return Err(ClientError::OldKey);
-        }
         Ok(Self(decode_checksummed(PREFIX, text)?))
     }
 }

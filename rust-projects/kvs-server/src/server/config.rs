@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
 
-use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Parser, ValueEnum};
 use commands::restrictions::Restrictions;
 use executor::Budget;
@@ -151,14 +151,8 @@ fn file_name(name: &str) -> Result<PathBuf, &'static str> {
 }
 
 fn engine_parser() -> impl TypedValueParser<Value = EngineKind> {
-    let engines = EngineKind::ALL.map(|engine| PossibleValue::new(engine.name()));
-    // Release 0.4 had this engine, so its users get advice instead of the list.
-    let removed = PossibleValue::new("memory").hide(true);
-
-    PossibleValuesParser::new(engines.into_iter().chain([removed])).try_map(|name| {
-        name.parse::<EngineKind>()
-            .map_err(|_| "this engine was removed: use `--sync never` and a temporary --data-dir")
-    })
+    PossibleValuesParser::new(EngineKind::ALL.map(EngineKind::name))
+        .try_map(|name| name.parse::<EngineKind>())
 }
 
 /// The validated configuration of a server.

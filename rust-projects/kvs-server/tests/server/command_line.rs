@@ -119,12 +119,11 @@ fn a_public_address_without_a_password_is_refused() {
     assert_failure(&output, 2, "--password-file");
 }
 
+/// If the server ignored these options, it would accept clients without TLS.
 #[test]
-fn removed_options_name_their_replacement() {
-    assert_failure(&server(&["--engine", "memory"]), 2, "--sync never");
-    for file in ["cert", "key", "ca"] {
-        let output = server(&[&format!("--tls-{file}"), "file"]);
-        assert_failure(&output, 2, &format!("--client-tls-{file}"));
+fn tls_options_of_kvs_node_are_refused() {
+    for option in ["--tls-cert", "--tls-key", "--tls-ca"] {
+        assert_failure(&server(&[option, "file"]), 2, "unknown option");
     }
 }
 

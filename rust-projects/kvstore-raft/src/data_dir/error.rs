@@ -46,20 +46,17 @@ pub enum DataDirError {
         "a node does not load files of Redis, and these have appeared or changed in its directory: {0}\nMove them to another directory. To replace the cluster's data by theirs, then start the node, send FLUSHALL, and run `kvs-admin copy --from FILE --to redis://NODE_HOST:PORT`"
     )]
     UnknownRedisFiles(RedisFiles),
-    /// The directory has a format that this version cannot read.
-    #[error(
-        "{} was written by an older kvs-node, and was not changed. Start the old cluster with the old program, and a new cluster with empty directories; then run `kvs-admin copy --from redis://OLD_HOST:PORT --to redis://NEW_HOST:PORT`. This copies only the keys of Redis clients",
-        .0.display()
-    )]
-    OldFormat(PathBuf),
     /// The directory has a log, but its identity is missing.
     #[error(
         "{} contains a log, but no file NODE with the node's identity: restore that file, or replace this node with a new one that has an empty directory and another id",
         .0.display()
     )]
     NoIdentity(PathBuf),
-    /// The file NODE or BOOT is damaged or of a newer version.
-    #[error("{} is damaged, or was written by a newer version", .0.display())]
+    /// The file NODE or BOOT is damaged, or has a format that this version cannot read.
+    #[error(
+        "{} is damaged or has the format of another version, so nothing was changed: use the version that wrote it, or replace this node",
+        .0.display()
+    )]
     UnknownIdentity(PathBuf),
     /// The operating system gives no random numbers.
     #[error("cannot get random numbers from the operating system: {0}")]
@@ -115,7 +112,6 @@ impl DataDirError {
             self,
             Self::Damaged { .. }
                 | Self::NoIdentity(_)
-                | Self::OldFormat(_)
                 | Self::UnknownIdentity(_)
                 | Self::StateMachine(_)
                 | Self::State(StateError::NoName(_))

@@ -25,15 +25,6 @@ pub(super) const FILE: &str = "NODE";
 /// The default name of a new cluster.
 const DEFAULT_CLUSTER: &str = "keyproof";
 const MAGIC: &str = "keyproof-node 7";
-/// The first lines of directories whose log and state this version cannot read.
-const OLD_MAGICS: [&str; 6] = [
-    "keyproof-node 1\n",
-    "keyproof-node 2\n",
-    "keyproof-node 3\n",
-    "keyproof-node 4\n",
-    "keyproof-node 5\n",
-    "keyproof-node 6\n",
-];
 
 /// The content of the file `NODE`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -156,7 +147,7 @@ impl Identity {
     /// Reads the identity of a data directory; `None` if it has none.
     ///
     /// # Errors
-    /// [`DataDirError::OldFormat`], [`DataDirError::UnknownIdentity`]; I/O errors.
+    /// [`DataDirError::UnknownIdentity`]; I/O errors.
     pub(crate) fn read(dir: &Path) -> Result<Option<Self>, DataDirError> {
         let path = dir.join(FILE);
         if !RealFs.exists(&path)? {
@@ -165,9 +156,6 @@ impl Identity {
 
         let text = RealFs.read(&path)?;
         let text = String::from_utf8_lossy(&text);
-        if OLD_MAGICS.iter().any(|magic| text.starts_with(magic)) {
-            return Err(DataDirError::OldFormat(dir.to_owned()));
-        }
         match Self::parse(&text) {
             Some(identity) => Ok(Some(identity)),
             None => Err(DataDirError::UnknownIdentity(path)),

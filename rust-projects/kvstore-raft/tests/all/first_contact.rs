@@ -118,16 +118,16 @@ fn kvs_node_refuses_a_data_directory_of_kvs_server() {
 }
 
 #[test]
-fn old_data_directory_is_refused_and_left_unchanged() {
+fn directory_of_another_version_is_refused_unchanged() {
     let mut cluster = start_cluster(1, "");
     cluster.ask(1, &["SET", "key", "value"]);
     cluster.kill(1);
     let file = cluster.data_dir(1).join("NODE");
     let current = fs::read_to_string(&file).unwrap();
-    for old in ["keyproof-node 1", "keyproof-node 6"] {
-        fs::write(&file, current.replace("keyproof-node 7", old)).unwrap();
+    for other in ["keyproof-node 1", "keyproof-node 6", "keyproof-node 8"] {
+        fs::write(&file, current.replace("keyproof-node 7", other)).unwrap();
         let before = contents(&cluster.data_dir(1));
-        cluster.assert_refuses("", EXIT_FATAL, "kvs-admin copy");
+        cluster.assert_refuses("", EXIT_FATAL, "another version");
         assert!(contents(&cluster.data_dir(1)) == before);
     }
 }

@@ -143,7 +143,7 @@ fn slow_scripts_of_a_closed_connection_are_dropped() {
 /// Both programs share the code of these commands. The tests of `kvs-server` check the details.
 #[test]
 fn operators_can_watch_and_kill_connections() {
-    let cluster = start_cluster(1, "--slowlog-ms=0");
+    let cluster = start_cluster(1, "--slowlog-log-slower-than=0");
     cluster.ask(1, &["SET", "slow-key", "1"]);
     let slowlog = format!("{:?}", cluster.ask(1, &["SLOWLOG", "GET"]));
     assert!(slowlog.contains("slow-key"), "{slowlog}");

@@ -22,9 +22,8 @@ const MIN_VARIABLE_SIMILARITY: f64 = 0.8;
 
 /// Pairs of the servers' options in which the first one changes the effect of the second one. It
 /// may do so only if its source has at least the same precedence.
-const MODIFIERS: [(&str, &str); 4] = [
+const MODIFIERS: [(&str, &str); 3] = [
     ("port", "addr"),
-    ("slowlog-ms", "slowlog-log-slower-than"),
     ("without-password", "password-file"),
     ("without-password", "client-tls-ca"),
 ];

@@ -421,9 +421,9 @@ impl FjallEngine {
     /// always use 32 MiB.
     ///
     /// # Errors
-    /// [`Error::Locked`], [`Error::WrongEngine`] and [`Error::NewerFormat`] when this engine cannot
-    /// open the directory; [`Error::LostWrites`]; [`Error::Io`] and [`Error::Backend`] from
-    /// fjall.
+    /// [`Error::Locked`], [`Error::WrongEngine`] and [`Error::UnknownFormat`] when this engine
+    /// cannot open the directory; [`Error::LostWrites`]; [`Error::Io`] and [`Error::Backend`]
+    /// from fjall.
     pub fn open(dir: &Path, policy: SyncPolicy, memory_bytes: u64) -> Result<Self> {
         RealFs.create_dir_all(dir)?;
         let lock = RealFs.lock_dir(dir)?;

@@ -139,7 +139,7 @@ impl LogEngine {
     /// Opens the engine in `dir`, which is created if absent.
     ///
     /// # Errors
-    /// [`Error::Locked`], [`Error::WrongEngine`], [`Error::NewerFormat`]; [`Error::Corrupt`] when
+    /// [`Error::Locked`], [`Error::WrongEngine`], [`Error::UnknownFormat`]; [`Error::Corrupt`] when
     /// the files have damage that no crash explains; I/O errors.
     pub fn open(dir: &Path, mut options: Options) -> Result<Self> {
         let began = Instant::now();

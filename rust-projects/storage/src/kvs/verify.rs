@@ -35,7 +35,7 @@ use crate::file::FileSystem;
 /// `progress` after each segment.
 ///
 /// # Errors
-/// [`Error::Locked`], [`Error::WrongEngine`], [`Error::NewerFormat`]; I/O errors, for example
+/// [`Error::Locked`], [`Error::WrongEngine`], [`Error::UnknownFormat`]; I/O errors, for example
 /// `NotFound` when `dir` is not a data directory. Damage is reported as a finding, not as an error.
 pub fn verify(
     dir: &Path,

@@ -223,7 +223,7 @@ fn check_flip(
 ) -> bool {
     let report = match verify(fs) {
         Ok(report) => report,
-        Err(found @ (Error::NewerFormat { .. } | Error::OlderFormat { .. })) => {
+        Err(found @ Error::UnknownFormat { .. }) => {
             // The flipped digit is the format version: another version may have written the file.
             let errors = [repair(fs).err(), open(fs).err()];
             for error in errors.map(Option::unwrap) {

@@ -63,7 +63,7 @@ enum Command {
     #[command(after_help = NODE_EXAMPLES)]
     Attach(AttachCommand),
     /// Create an identity: save its secret in a new file, and print its commitment (the leaf)
-    #[command(alias = "member", after_help = IDENTITY_EXAMPLES)]
+    #[command(after_help = IDENTITY_EXAMPLES)]
     NewIdentity(NewIdentity),
     /// Print the leaf of an existing identity
     #[command(after_help = IDENTITY_EXAMPLES)]
@@ -74,7 +74,6 @@ enum Command {
     },
     /// Add leaves to the group's Merkle tree, and publish the new root on-chain. Existing and
     /// removed leaves are skipped
-    #[command(alias = "build")]
     Add(Change),
     /// Remove leaves for good, and publish the new root on-chain. Proofs for earlier roots are then
     /// rejected
@@ -97,7 +96,7 @@ enum Command {
         secret: PathBuf,
         /// Scope of the message, such as a poll. The nullifier limits each member to one message
         /// per scope
-        #[arg(long, alias = "topic", value_parser = NonEmptyStringValueParser::new())]
+        #[arg(long, value_parser = NonEmptyStringValueParser::new())]
         scope: String,
         /// Message to which the proof is bound
         #[arg(long, value_parser = NonEmptyStringValueParser::new())]
@@ -112,7 +111,7 @@ enum Command {
     /// Print the messages that members have sent in a scope
     Messages {
         /// Scope of the messages
-        #[arg(long, alias = "topic")]
+        #[arg(long)]
         scope: String,
         #[command(flatten)]
         place: ProfileArgs,

@@ -54,9 +54,9 @@ fn commitment_depends_on_the_password_the_key_file_and_service() {
 }
 
 #[test]
-fn client_rejects_old_key_files_and_empty_passwords() {
-    let old = "keyproof-login-key-1-00".parse::<KeyFile>();
-    assert_eq!(old, Err(ClientError::OldKey));
+fn client_rejects_unknown_key_formats_and_empty_passwords() {
+    let error = "keyproof-login-key-1-00".parse::<KeyFile>().unwrap_err();
+    assert!(error.to_string().contains("login-key-2-"), "{error}");
 
     let empty = Secrets::derive("mail", "ann", b"", None).map(drop);
     assert_eq!(empty, Err(ClientError::EmptyPassword));

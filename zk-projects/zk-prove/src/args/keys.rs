@@ -139,6 +139,6 @@ pub(crate) struct Solidity {
     #[arg(long, value_enum, default_value_t)]
     pub(crate) abi: super::Abi,
     /// Mark the key as insecure in the contract. Keys that `setup` created are always marked
-    #[arg(long, alias = "demo")]
+    #[arg(long)]
     pub(crate) insecure: bool,
 }

@@ -47,26 +47,25 @@ fn mixer_sends_a_proof_that_prove_has_created() {
 
 #[test]
 #[ignore = "slow"]
-fn profile_with_a_moved_store_is_refused_until_it_is_back() {
+fn deployment_of_an_older_format_is_refused_unchanged() {
     let place = TempDir::new().unwrap();
     let at = place.path();
     fs::write(at.join("leaves"), "7").unwrap();
     done(at, "merkle add --leaves leaves");
     let chain = fs::read(at.join(CHAIN)).unwrap();
 
+    let path = at.join("zk-profile/deployments/merkle.json");
+    let mut record = json(&fs::read_to_string(&path).unwrap());
+    record["format"] = 2.into();
+    fs::write(&path, record.to_string()).unwrap();
     let store = at.join("zk-profile/merkle");
-    let list = at.join("zk-profile/stores.json");
-    fs::rename(&store, at.join("elsewhere")).unwrap();
-    fs::write(&list, r#"{"merkle": "elsewhere"}"#).unwrap();
+    fs::remove_dir_all(&store).unwrap();
 
     let printed = ends_with(1, at, "merkle add --leaves leaves");
-    assert!(printed.contains("`merkle` is in elsewhere"), "{printed}");
+    assert!(printed.contains("cannot read the format"), "{printed}");
     assert_eq!(fs::read(at.join(CHAIN)).unwrap(), chain);
-    assert!(list.exists() && !store.exists());
-
-    fs::rename(at.join("elsewhere"), &store).unwrap();
-    fs::write(&list, "{}").unwrap();
-    done(at, "merkle export");
+    assert_eq!(json(&fs::read_to_string(&path).unwrap()), record);
+    assert!(!store.exists());
 }
 
 #[test]

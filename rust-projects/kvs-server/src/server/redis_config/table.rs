@@ -93,14 +93,6 @@ pub(super) const TABLE: &[(&str, Treatment)] = &[
         "socket-mark-id",
         Only(&["0"], "let the firewall match the server's user or port"),
     ),
-    // These are not from Redis. On `kvs-node`, they secure only the connections between nodes.
-    (
-        "tls-cert tls-key tls-ca",
-        Only(
-            &[],
-            "use --client-tls-cert, --client-tls-key and --client-tls-ca",
-        ),
-    ),
     (
         "tls-ca-cert-dir",
         Only(&[""], "put the certificates into one --client-tls-ca file"),

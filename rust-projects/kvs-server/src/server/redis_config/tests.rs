@@ -257,8 +257,6 @@ fn command_line_beats_an_overlapping_setting_in_a_file() {
         args("max-value-bytes 5", "--proto-max-bulk-len 9").max_value_bytes,
         9
     );
-    let slow = args("slowlog-ms 5", "--slowlog-log-slower-than 9");
-    assert_eq!(slow.clients.slowlog_ms, None);
 
     for line in [
         "--protected-mode yes",

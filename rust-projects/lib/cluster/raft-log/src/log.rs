@@ -95,8 +95,8 @@ impl RaftLog {
     /// Opens the log in `dir`, which is created if absent, and returns its content.
     ///
     /// # Errors
-    /// [`storage::Error::Locked`], [`storage::Error::NotRaftLog`], [`storage::Error::NewerFormat`],
-    /// [`storage::Error::OlderFormat`]; I/O errors; [`Error::DiskFull`] if there is no room for a
+    /// [`storage::Error::Locked`], [`storage::Error::NotRaftLog`],
+    /// [`storage::Error::UnknownFormat`]; I/O errors; [`Error::DiskFull`] if there is no room for a
     /// first frame; [`Error::Damaged`] if durable data is lost.
     pub fn open(
         files: Arc<dyn FileSystem>,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use commands::{LocalState, keyspace};
+use commands::{LocalState, TooLarge, keyspace};
 use executor::{Budget, Executor, Request, decode_reply, encode_reply};
 use raft::Refused;
 use replica::{Application, Effects, Failure, Transaction};
@@ -164,7 +164,8 @@ impl Writer {
         if effects.size() > max_bytes {
             self.local.restart_eviction();
             effects = reply_only(&Reply::error(format!(
-                "ERR the request would write and return more than {max_bytes} bytes; nothing was done, ask for less at a time{}",
+                "ERR {} and return more than {max_bytes} bytes; nothing was done, ask for less at a time{}",
+                TooLarge::Changes,
                 budget.advice
             )));
         }

@@ -17,7 +17,7 @@ pub enum Error {
     OverBudget(String),
     /// A request needs more memory than these bytes, which are all that the server has free.
     #[error(
-        "the request needs more than the {} MiB of memory that are free within --max-memory; nothing was done. {SMALLER_STEPS}", .0 >> 20
+        "{} than the {} MiB of memory that are free within --max-memory; nothing was done. {SMALLER_STEPS}", TooLarge::Memory, .0 >> 20
     )]
     TooLittleMemory(u64),
     /// A script or a transaction has exceeded [`crate::ScriptLimits::time`].
@@ -49,7 +49,7 @@ pub enum Error {
     InvalidUser,
     /// A stored value has flags that this version does not know. Use the version that wrote it.
     #[error(
-        "the value of key {key:?} has unknown flags {flags:#04x}: a newer version wrote it, use that version"
+        "the value of key {key:?} has unknown flags {flags:#04x}: use the version that wrote it"
     )]
     UnknownFlags {
         /// The user key as text; invalid UTF-8 is replaced.
@@ -94,14 +94,11 @@ pub enum Error {
         /// An id that stands for the entry. The entry's own id may be lost.
         id: String,
     },
-    /// The data has collections or large values in the format of an earlier version.
+    /// The data or a TiKV namespace has a format that this version cannot read.
     #[error(
-        "the data has the format of an earlier version: serve it with that version, and move it to a new directory or namespace with `kvs-admin copy`"
+        "the data has a format that this version cannot read, and was not changed: use the version that wrote it"
     )]
-    OldFormat,
-    /// A namespace in TiKV has this unknown format version.
-    #[error("the namespace has format {0}, which this version cannot read: upgrade this program")]
-    NamespaceFormat(String),
+    UnknownFormat,
     /// The data has the format of [`storage::strings`].
     #[error(
         "the directory contains the data of a milestone, such as kvs-2 or kvs-server-5: open it with that program, or use another directory"
@@ -155,10 +152,30 @@ impl Error {
     }
 }
 
-/// Returns true if `reply` rejects a request because of the memory or the changes that it needs.
-pub fn is_too_large(reply: &Reply) -> bool {
-    let starts = ["ERR the request needs more", "ERR the request would write"];
-    matches!(reply, Reply::Error(text) if starts.iter().any(|start| text.starts_with(start)))
+/// The reason why a request is too large, so that only smaller steps can succeed.
+///
+/// A node forwards only the text of a reply. So each such error begins with the text of its reason,
+/// from which [`TooLarge::of`] recovers it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum TooLarge {
+    /// The request needs more memory than is free.
+    #[error("the request needs more")]
+    Memory,
+    /// The request's changes exceed the limit of a batch or of a log entry.
+    #[error("the request would write")]
+    Changes,
+}
+
+impl TooLarge {
+    /// Returns the reason if `reply` rejects a request because of its size.
+    pub fn of(reply: &Reply) -> Option<Self> {
+        let Reply::Error(text) = reply else {
+            return None;
+        };
+        [Self::Memory, Self::Changes]
+            .into_iter()
+            .find(|reason| text.starts_with(&format!("ERR {reason}")))
+    }
 }
 
 /// Reasons why a command ends early: an error reply, or a failure of the engine.

@@ -62,8 +62,7 @@ pub use context::request_memory::RequestMemory;
 pub use context::staged::StagedChanges;
 pub use context::{Context, ScriptLimits, Scripts, eviction, lookups, messages, restrictions};
 pub use error::{
-    Error, NOT_AN_INTEGER, OUT_OF_MEMORY, PINNED_MEMORY, Result, SMALLER_STEPS, SYNTAX,
-    is_too_large,
+    Error, NOT_AN_INTEGER, OUT_OF_MEMORY, PINNED_MEMORY, Result, SMALLER_STEPS, SYNTAX, TooLarge,
 };
 pub use export::{Pair, save_keys, stored_pairs};
 pub use families::stored_settings;

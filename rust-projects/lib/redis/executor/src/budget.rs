@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use commands::clock::StoreTime;
-use commands::{Error, RequestMemory, Result, SMALLER_STEPS, ScriptLimits, keyspace};
+use commands::{Error, RequestMemory, Result, SMALLER_STEPS, ScriptLimits, TooLarge, keyspace};
 use storage::{Direction, Entries, KeyRange, Keys, Limits, Reader, Usage};
 
 use crate::Request;
@@ -101,12 +101,13 @@ impl Budget {
     pub(crate) fn check_size(&self, reply_bytes: usize, written_bytes: usize) -> Result<()> {
         if reply_bytes > self.reply_bytes {
             Err(exceeded(format_args!(
-                "return more than {} bytes",
+                "the request would return more than {} bytes",
                 self.reply_bytes
             )))
         } else if written_bytes > self.limits.batch_bytes {
             Err(exceeded(format_args!(
-                "write more than {} bytes",
+                "{} more than {} bytes",
+                TooLarge::Changes,
                 self.limits.batch_bytes
             )))
         } else {
@@ -123,9 +124,9 @@ impl Budget {
 }
 
 #[cold]
-fn exceeded(limit: std::fmt::Arguments<'_>) -> Error {
+fn exceeded(problem: std::fmt::Arguments<'_>) -> Error {
     Error::OverBudget(format!(
-        "the request would {limit}; nothing was done, ask for less at a time"
+        "{problem}; nothing was done, ask for less at a time"
     ))
 }
 
@@ -202,11 +203,13 @@ impl Meter<'_> {
             Error::TooLittleMemory(free_bytes)
         } else if self.read_bytes() > self.budget.read_bytes {
             exceeded(format_args!(
-                "read more than {} bytes",
+                "the request would read more than {} bytes",
                 self.budget.read_bytes
             ))
         } else if let Some(time) = self.budget.read_time {
-            exceeded(format_args!("read for more than {time:.0?}"))
+            exceeded(format_args!(
+                "the request would read for more than {time:.0?}"
+            ))
         } else {
             error
         }

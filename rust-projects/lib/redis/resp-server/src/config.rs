@@ -113,10 +113,6 @@ pub struct ClientOptions {
     #[arg(help_heading = "Monitoring")]
     pub slowlog_log_slower_than: i64,
 
-    /// Replaces --slowlog-log-slower-than, in milliseconds. Set-ups from release 0.4 use it
-    #[arg(long, hide = true)]
-    pub slowlog_ms: Option<u32>,
-
     /// Number of commands that SLOWLOG keeps
     #[arg(long, value_name = "N", default_value_t = Self::default().slowlog_max_len)]
     #[arg(help_heading = "Monitoring")]
@@ -177,7 +173,6 @@ impl Default for ClientOptions {
             is_sentinel: false,
             max_client_memory_mib: None,
             slowlog_log_slower_than: 10_000,
-            slowlog_ms: None,
             slowlog_max_len: 128,
             notify_keyspace_events: None,
             max_memory: 0,

@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use commands::Database;
+use commands::{Database, TooLarge};
 use executor::{Body, Request};
 use resp::Reply;
 
@@ -48,7 +48,7 @@ pub(crate) async fn finish_deletion(
     reply: &mut Reply,
     backend: &mut impl Backend,
 ) {
-    let lacks_memory = commands::is_too_large(reply) || is_pinned(reply);
+    let lacks_memory = TooLarge::of(reply).is_some() || is_pinned(reply);
     let Some(names) = deleted_by(request).filter(|_| lacks_memory) else {
         return;
     };

@@ -92,9 +92,7 @@ impl Setting {
             Self::MaxMemory => options.max_memory.cast_signed(),
             Self::MaxDataSize => data_size_number(options.max_data_size),
             Self::MaxMemoryPolicy => options.max_memory_policy as i64,
-            Self::SlowlogMicros => options
-                .slowlog_ms
-                .map_or(options.slowlog_log_slower_than, |ms| i64::from(ms) * 1000),
+            Self::SlowlogMicros => options.slowlog_log_slower_than,
             Self::SlowlogEntries => options.slowlog_max_len.into(),
             Self::IdleSeconds => options.idle_timeout_s.into(),
             Self::KeyspaceEvents => options.notify_keyspace_events.unwrap_or_default().0.into(),

@@ -85,14 +85,13 @@ pub(crate) fn directory_with_a_newer_format_is_refused<S: Subject>() {
     assert_eq!(identity.owner, Owner::Engine(S::KIND));
     let path = dir.path().join("KEYPROOF");
     let own = fs::read(&path).unwrap();
-    let newer = identity.format + 1;
-    fs::write(&path, format!("keyproof {} {newer}\n", S::KIND)).unwrap();
-    let error = S::open(dir.path(), SyncPolicy::Always).err().unwrap();
-    assert!(matches!(error, Error::NewerFormat { found, .. } if found == newer));
-
-    fs::write(&path, format!("keyproof {} 2\n", S::KIND)).unwrap();
-    let error = S::open(dir.path(), SyncPolicy::Always).err().unwrap();
-    assert!(matches!(error, Error::OlderFormat { .. }), "{error}");
+    for format in [2, identity.format - 1, identity.format + 1] {
+        let line = format!("keyproof {} {format}\n", S::KIND);
+        fs::write(&path, &line).unwrap();
+        let error = S::open(dir.path(), SyncPolicy::Always).err().unwrap();
+        assert!(matches!(error, Error::UnknownFormat { found, .. } if found == format));
+        assert_eq!(fs::read_to_string(&path).unwrap(), line);
+    }
 
     // The data was not changed: it can be read again with the original identity file.
     fs::write(&path, own).unwrap();

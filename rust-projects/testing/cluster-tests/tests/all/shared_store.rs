@@ -481,10 +481,7 @@ fn absolute_expiry_uses_the_corrected_clock_of_the_cluster() {
 fn namespace_of_another_version_is_refused() {
     let cluster = cluster(1);
     let engine = cluster.engine("shop");
-    for (key, error) in [
-        (&b"rkey"[..], "OldFormat"),
-        (namespace::FORMAT_KEY, "NamespaceFormat"),
-    ] {
+    for key in [&b"rkey"[..], namespace::FORMAT_KEY] {
         engine.write(Batch::new().put(key, "99")).unwrap();
 
         let (errors, writer) = std::io::pipe().unwrap();
@@ -494,7 +491,7 @@ fn namespace_of_another_version_is_refused() {
 
         assert!(!status.success());
         let errors = std::io::read_to_string(errors).unwrap();
-        assert!(errors.contains(error), "{errors}");
+        assert!(errors.contains("UnknownFormat"), "{errors}");
     }
 }
 

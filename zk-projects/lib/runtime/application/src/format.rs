@@ -8,15 +8,14 @@ pub(crate) const NAME: &str = "FORMAT";
 /// Releases up to 0.5 wrote this format without the file.
 const VERSION: &str = "profile-1";
 
-pub(crate) const LATER_RELEASE: &str =
-    "a later release has written this format, so nothing was changed: upgrade zk-prove";
+pub(crate) const UNKNOWN_FORMAT: &str = "this version cannot read the format, so nothing was changed: upgrade zk-prove, or use the version that wrote the file";
 
 /// Checks that this program knows the format of a profile. Returns whether it is recorded.
 pub(crate) fn check(directory: &Path) -> Result<bool> {
     let path = files::entry(directory, NAME)?;
     match files::read_if_exists(&path)? {
         Some(found) if found.trim_ascii() != VERSION.as_bytes() => {
-            Err(Error::file(&path)(LATER_RELEASE))
+            Err(Error::file(&path)(UNKNOWN_FORMAT))
         }
         found => Ok(found.is_some()),
     }

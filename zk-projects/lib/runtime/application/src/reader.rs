@@ -34,7 +34,6 @@ impl ProfileReader {
     pub(crate) fn new(arguments: &ProfileArgs) -> Result<Self> {
         let directory = &arguments.dir;
         crate::format::check(directory)?;
-        crate::stores::refuse_moved(directory)?;
 
         let reader = Self {
             directory: directory.clone(),

@@ -2,7 +2,6 @@
 //!
 //! The lock of the profile's directory, or that of a [`StoreHandle`], allows one writer at a time.
 
-use std::collections::BTreeMap;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
@@ -58,18 +57,4 @@ pub(crate) fn open(directory: &Path, name: &str) -> Result<LogEngine> {
     }
 
     Ok(LogEngine::open(&path, Options::default())?)
-}
-
-/// Refuses a profile whose data an earlier version has moved away. Its own copy is out of date.
-pub(crate) fn refuse_moved(directory: &Path) -> Result<()> {
-    let list = files::entry(directory, "stores.json")?;
-    let moved: BTreeMap<String, String> = files::read_json(&list)?.unwrap_or_default();
-    let Some((name, location)) = moved.first_key_value() else {
-        return Ok(());
-    };
-
-    Err(Error::file(&list)(format_args!(
-        "the data of `{name}` is in {location}, but the option --store was removed. Replace {} by that directory, and remove the entry from this file. If the data is in a cluster, first move it to a directory with --store of the earlier version",
-        directory.join(name).display()
-    )))
 }

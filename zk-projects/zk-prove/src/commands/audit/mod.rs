@@ -61,11 +61,8 @@ const NO_PRIVATE_INPUTS: &str = "the circuit declares no private inputs, so the 
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Audit {
-    #[arg(help = format!("FILE.circom, or a directory with such files. {}", source::HELP), required_unless_present = "r1cs")]
+    #[arg(help = format!("FILE.circom, or a directory with such files. {}", source::HELP), required = true)]
     circuits: Vec<PathBuf>,
-    /// One circuit as an option
-    #[arg(long, hide = true, conflicts_with = "circuits")]
-    r1cs: Option<PathBuf>,
     /// Template to audit in a file without a main component, such as 'Member(20)'
     #[arg(long, value_name = "NAME(PARAMETERS)")]
     template: Option<String>,
@@ -195,7 +192,7 @@ fn audit_all(arguments: &Audit, output: Output) -> Result<CommandStatus, CliErro
 /// Returns the circuits that the arguments name, at least one. Checks that the options fit them.
 fn circuits(arguments: &Audit) -> Result<Vec<PathBuf>, CliError> {
     let mut circuits = Vec::new();
-    for path in arguments.circuits.iter().chain(&arguments.r1cs) {
+    for path in &arguments.circuits {
         let found = if is_directory(path) {
             sources::circuits_in(path, &arguments.library)?
         } else {

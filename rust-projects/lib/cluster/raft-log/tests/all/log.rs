@@ -325,22 +325,15 @@ fn directory_in_use_or_of_another_engine_is_refused() {
     assert_eq!(*found, Owner::Engine(EngineKind::Kvs));
     assert!(error.to_string().contains("`kvs`"));
 
-    disk.tamper(&path, |bytes| *bytes = b"keyproof raft-log 3\n".to_vec());
-    let error = open(&disk).unwrap_err();
-    assert!(
-        matches!(
-            error,
-            Error::Storage(storage::Error::NewerFormat { found: 3, .. })
-        ),
-        "{error}"
-    );
-
-    disk.tamper(&path, |bytes| *bytes = b"keyproof raft-log 1\n".to_vec());
-    let error = open(&disk).unwrap_err();
-    assert!(
-        matches!(error, Error::Storage(storage::Error::OlderFormat { .. })),
-        "{error}"
-    );
+    for format in [1, 3, 8] {
+        let line = format!("keyproof raft-log {format}\n");
+        disk.tamper(&path, |bytes| *bytes = line.into_bytes());
+        let error = open(&disk).unwrap_err();
+        assert!(
+            matches!(error, Error::Storage(storage::Error::UnknownFormat { found, .. }) if found == format),
+            "{error}"
+        );
+    }
 
     disk.tamper(&path, |bytes| *bytes = b"keyproof raft-log 2\n".to_vec());
     assert!(open(&disk).is_ok());

@@ -216,7 +216,10 @@ impl<'a> Audit<'a> {
             let key = engine_key.slice(1..);
             let metadata = match Metadata::decode(database, &key, envelope) {
                 Ok(metadata) => metadata,
-                Err(Error::OldFormat) => return Err(Error::OldFormat),
+                // A repair must not delete the records of a key that another version can read.
+                Err(error @ (Error::UnknownFormat | Error::UnknownFlags { .. })) => {
+                    return Err(error);
+                }
                 Err(_) => continue,
             };
 

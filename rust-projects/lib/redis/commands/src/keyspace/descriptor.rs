@@ -157,7 +157,7 @@ impl Descriptor {
                 revision: take_number(input)?,
             }),
             // These tags belong to an earlier format, whose records have other keys.
-            ..PACKED => return Some(Err(crate::Error::OldFormat)),
+            ..PACKED => return Some(Err(crate::Error::UnknownFormat)),
             _ => return None,
         };
         Some(Ok(Self {

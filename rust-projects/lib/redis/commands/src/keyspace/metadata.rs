@@ -14,8 +14,7 @@ use crate::{Error, Result};
 
 const FLAG_EXPIRES: u8 = 1;
 const FLAG_CHUNKS: u8 = 2;
-/// The flag of collections in earlier versions.
-const FLAG_OLD_COLLECTION: u8 = 4;
+/// The value 4 is reserved: data that has it must be refused.
 const FLAG_COLLECTION: u8 = 8;
 /// Maximum length, in bytes, of a key that is looked up without an allocation.
 const STACK_KEY_BYTES: usize = 256;
@@ -52,9 +51,6 @@ impl Value {
 fn decode(key: &[u8], mut envelope: Bytes, known_flags: u8) -> Result<(u8, Value)> {
     let len = envelope.len();
     let flags = envelope.try_get_u8().map_err(|_| truncated(key, len))?;
-    if flags & !FLAG_EXPIRES == FLAG_OLD_COLLECTION {
-        return Err(Error::OldFormat);
-    }
     if flags & !known_flags != 0 {
         return Err(Error::UnknownFlags {
             key: String::from_utf8_lossy(key).into_owned(),

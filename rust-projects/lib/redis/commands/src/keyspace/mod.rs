@@ -99,7 +99,7 @@ pub const MESSAGE_COLUMN: u8 = b'M';
 /// data.
 ///
 /// # Errors
-/// [`Error::MilestoneFormat`]; [`Error::OldFormat`]; reading failed.
+/// [`Error::MilestoneFormat`]; [`Error::UnknownFormat`]; reading failed.
 pub fn check_format(reader: &dyn Reader) -> Result<()> {
     if storage::strings::exist_in(reader)? {
         return Err(Error::MilestoneFormat);
@@ -111,7 +111,7 @@ pub fn check_format(reader: &dyn Reader) -> Result<()> {
         if let Some(key) = listed.next()
             && reader.value_len(&key?)? == Some(0)
         {
-            return Err(Error::OldFormat);
+            return Err(Error::UnknownFormat);
         }
     }
     Ok(())

@@ -12,7 +12,7 @@ pub const FORMAT_KEY: &[u8] = b"V";
 /// Checks that a namespace is empty or has the current format.
 ///
 /// # Errors
-/// [`Error::OldFormat`] for data without a version; [`Error::NamespaceFormat`]; reading failed.
+/// [`Error::UnknownFormat`] for data with another version or none; reading failed.
 pub fn check(reader: &dyn Reader) -> Result<()> {
     if has_version(reader)? {
         return Ok(());
@@ -22,7 +22,7 @@ pub fn check(reader: &dyn Reader) -> Result<()> {
     // read the version again after finding a key.
     let mut keys = reader.scan_keys(&KeyRange::all(), Direction::Forward);
     if keys.next().transpose()?.is_some() && !has_version(reader)? {
-        return Err(Error::OldFormat);
+        return Err(Error::UnknownFormat);
     }
     Ok(())
 }
@@ -43,9 +43,7 @@ pub fn claim(engine: &dyn Engine) -> Result<()> {
 /// Returns whether the current version is stored, and fails if another one is.
 fn has_version(reader: &dyn Reader) -> Result<bool> {
     match reader.get(FORMAT_KEY)? {
-        Some(found) if found != FORMAT.to_string() => {
-            Err(Error::NamespaceFormat(found.escape_ascii().to_string()))
-        }
+        Some(found) if found != FORMAT.to_string() => Err(Error::UnknownFormat),
         found => Ok(found.is_some()),
     }
 }

@@ -176,18 +176,16 @@ fn eviction_counts_a_deleted_collection_as_freed() {
 }
 
 #[test]
-fn collection_of_an_earlier_version_is_rejected() {
-    let store = &mut Store::new();
-    store.call("SADD k a");
-
+fn collection_of_another_version_is_rejected() {
     // The metadata begins with the flags, the kind, the length and the tag.
-    let mut metadata = store.data.get(b"rk").unwrap().unwrap().to_vec();
-    metadata[3] = 1;
-    store.data.put(b"rk", &metadata).unwrap();
+    for (offset, byte) in [(0, 4), (3, 1)] {
+        let store = &mut Store::new();
+        store.call("SADD k a");
+        let mut metadata = store.data.get(b"rk").unwrap().unwrap().to_vec();
+        metadata[offset] = byte;
+        store.data.put(b"rk", &metadata).unwrap();
 
-    let result = commands::integrity::check(&store.data);
-    assert!(
-        matches!(result, Err(commands::Error::OldFormat)),
-        "{result:?}"
-    );
+        let error = commands::integrity::check(&store.data).unwrap_err();
+        assert!(error.to_string().contains("version that wrote"), "{error}");
+    }
 }

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::Blueprint;
-use crate::format::LATER_RELEASE;
+use crate::format::UNKNOWN_FORMAT;
 use crate::{Error, Result, files};
 
 /// The folder of a profile that contains the records.
@@ -94,16 +94,11 @@ impl Record {
     pub(super) fn parse(bytes: &[u8], path: &Path, advice: &str) -> Result<Self> {
         let text = command_line::text::decode(bytes).map_err(Error::file(path))?;
         let fields = serde_json::from_slice::<Value>(&text).unwrap_or_default();
-        if fields["format"].as_u64() > Some(FORMAT.into()) {
-            return Err(Error::file(path)(LATER_RELEASE));
+        if fields["format"].is_u64() && fields["format"] != FORMAT {
+            return Err(Error::file(path)(UNKNOWN_FORMAT));
         }
 
         let problem = match serde_json::from_slice::<Self>(&text) {
-            Ok(record) if record.format < FORMAT => {
-                return Err(Error::file(path)(
-                    "an earlier version has deployed these contracts, whose events this one cannot read: take any money out with that version, and deploy again with a new --dir",
-                ));
-            }
             Ok(record) if record.digest == record.computed_digest() => return Ok(record),
             Ok(_) => "the content does not match the digest".to_owned(),
             Err(error) => http_client::printable(&error.to_string()),
