@@ -123,6 +123,9 @@ pub fn languages(directory: &Path) -> io::Result<Vec<String>> {
 
 /// Reads all files below `directories`. Of two files with the same relative path, the later one
 /// counts.
+///
+/// `Cargo.toml.in` becomes `Cargo.toml`. Under its real name, Cargo would take it for a package of
+/// this repository, and `cargo add --git` could not tell the starter `mixer` from the application.
 pub fn read_files(directories: impl IntoIterator<Item = PathBuf>) -> Result<Files, Error> {
     let mut files = Files::new();
     for top in directories {
@@ -134,7 +137,11 @@ pub fn read_files(directories: impl IntoIterator<Item = PathBuf>) -> Result<File
                     unread.push(path);
                 } else if let Ok(text) = String::from_utf8(fs::read(&path)?) {
                     // Other files are outputs, which a build in the clone has left.
-                    files.insert(path.strip_prefix(&top)?.to_owned(), text);
+                    let mut name = path.strip_prefix(&top)?.to_owned();
+                    if name.ends_with("Cargo.toml.in") {
+                        name.set_extension("");
+                    }
+                    files.insert(name, text);
                 }
             }
         }
