@@ -5,6 +5,7 @@
 //! course.
 
 mod anvil;
+mod edition;
 pub mod lessons;
 pub mod portfolio;
 pub mod project;

@@ -347,11 +347,7 @@ impl Portfolio {
                 self.check_addition(needed, &needed.with_earlier())?;
                 continue;
             };
-            if !project
-                .finished_lessons()?
-                .iter()
-                .any(|it| it.name == needed.name)
-            {
+            if !project.has_finished(needed.name)? {
                 return Err(format!(
                     "this builds on your lesson {}; finish it first, or get our solution in another repository with `lesson new DIR --from NAME`",
                     needed.name

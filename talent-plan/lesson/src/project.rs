@@ -13,7 +13,9 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use crate::portfolio::{self, Outline, Portfolio};
-use crate::{Error, Lesson, Process, Program, Series, course, lessons, quote, tools};
+use crate::{
+    Error, Lesson, Process, Program, Series, Stage, course, edition, lessons, quote, tools,
+};
 
 /// The value of `stage` after the last lesson of a series.
 pub const DONE: &str = "done";
@@ -52,6 +54,8 @@ pub struct Project {
     /// The names of the lessons whose solutions came from the course.
     #[serde(default)]
     pub supplied: Vec<String>,
+    /// The version of the order of the stages. The first edition did not write it.
+    edition: Option<u32>,
     /// The name of the current lesson.
     pub lesson: String,
     /// The name of the first stage that has not passed yet, or [`DONE`].
@@ -232,11 +236,12 @@ impl Project {
 # The starter, and the lessons that you have skipped. These never count as passed.
 language = {language:?}
 supplied = {supplied:?}
-
+{}
 # Your progress. `lesson` updates these two lines.
 lesson = {current:?}
 stage = {stage:?}
-"
+",
+            edition::SETTING
         ));
 
         course::write_files(&files, directory)?;
@@ -311,6 +316,35 @@ stage = {stage:?}
         Ok(finished)
     }
 
+    /// Returns the stages that `lesson` has in this project, in their order.
+    pub fn stages(&self, lesson: &Lesson) -> Vec<&'static Stage> {
+        if self.keeps_first_edition() {
+            return edition::first_stages(lesson);
+        }
+        lesson.stages_in(&self.language)
+    }
+
+    /// Returns the number of stages of `lesson` that come before the current stage.
+    pub fn passed_stages(&self, lesson: &Lesson) -> Result<usize, Error> {
+        let stages = self.stages(lesson);
+        if self.has_finished(lesson.name)? {
+            return Ok(stages.len());
+        }
+
+        // If the current stage has left its lesson, the learner continues with the first one.
+        let is_current = |stage: &&Stage| lesson.name == self.lesson && stage.name == self.stage;
+        Ok(stages.iter().position(is_current).unwrap_or(0))
+    }
+
+    /// Returns true if the lesson `name` has passed or is supplied.
+    pub fn has_finished(&self, name: &str) -> Result<bool, Error> {
+        Ok(self.finished_lessons()?.iter().any(|it| it.name == name))
+    }
+
+    fn keeps_first_edition(&self) -> bool {
+        self.edition.is_none() && self.has_finished("3").unwrap_or(false)
+    }
+
     /// Waits until no other `lesson` works in the project, and keeps others out until the result
     /// is dropped.
     pub fn lock(self) -> Result<Self, Error> {
@@ -375,7 +409,7 @@ stage = {stage:?}
     }
 
     /// Writes the names of the next lesson and stage to `lesson.toml`. It does not change the other
-    /// lines.
+    /// lines, but adds the edition if it is missing.
     pub fn save_progress(&mut self, lesson: &str, stage: &str) -> Result<(), Error> {
         if (self.lesson.as_str(), self.stage.as_str()) == (lesson, stage) {
             return Ok(());
@@ -397,9 +431,15 @@ stage = {stage:?}
             }
         }
 
+        if self.edition.is_none() && !self.keeps_first_edition() {
+            lines.push(edition::SETTING.into());
+        }
+
         replace_file(&path, lines.concat().as_bytes())?;
-        self.lesson = lesson.to_owned();
-        self.stage = stage.to_owned();
+        *self = Self {
+            _lock: self._lock.take(),
+            ..Self::open(&self.directory)?
+        };
         Ok(())
     }
 }

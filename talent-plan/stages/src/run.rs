@@ -106,7 +106,8 @@ pub fn assert_passes(name: &str, tier: Tier, words: &[&str]) {
     let lesson = lessons::find(name).expect("the lesson exists");
     let program = Program::new(words, Path::new(".")).expect("there is a program");
 
-    for stage in lesson.stages {
+    // The program is only a binary, whose language is unknown.
+    for stage in lesson.stages_in("") {
         if Tier::of(lesson, stage) == tier {
             assert_passes_stage(lesson, stage, &program);
         }

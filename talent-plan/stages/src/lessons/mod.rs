@@ -97,6 +97,17 @@ impl Lesson {
             )
     }
 
+    /// Returns the stages for a program in `language`. Some of them call a Rust crate.
+    pub fn stages_in(&self, language: &str) -> Vec<&'static Stage> {
+        let needs_rust = |stage: &Stage| {
+            library::in_rust::STAGES.iter().any(|(lesson, stages)| {
+                *lesson == self.name && stages.iter().any(|it| it.name == stage.name)
+            })
+        };
+        let stages = self.stages.iter();
+        Vec::from_iter(stages.filter(|stage| language == "rust" || !needs_rust(stage)))
+    }
+
     /// Returns the stage with this name. The error lists all names.
     pub fn stage(&self, name: &str) -> Result<&'static Stage, String> {
         self.stages

@@ -8,7 +8,7 @@ use std::process::ExitCode;
 
 use lesson::portfolio::{self, Outline, Portfolio};
 use lesson::project::{self, DONE, Project, replace_file};
-use lesson::{Error, Lesson, Series, Stage, course, lessons};
+use lesson::{Error, Lesson, course, lessons};
 use serde::{Deserialize, Serialize};
 
 const WEEKS_PER_MONTH: f64 = 52.0 / 12.0;
@@ -198,13 +198,14 @@ fn ticked_items() -> Result<BTreeSet<String>, Error> {
 
 fn load_with_progress(projects: &[Project]) -> Result<Vec<Item>, Error> {
     let mut items = load()?;
-    let passed = passed_stages(projects)?;
+    let progress = best_progress(projects)?;
     let ticks = ticked_items()?;
 
     for item in &mut items {
-        item.progress = lessons::find(&item.name).ok().map(|lesson| Progress {
-            passed: passed.get(lesson.name).copied().unwrap_or(0),
-            stages: lesson.stages.len(),
+        item.progress = lessons::find(&item.name).ok().map(|lesson| {
+            let stages = lesson.stages.len();
+            let found = progress.get(lesson.name).copied();
+            found.unwrap_or(Progress { passed: 0, stages })
         });
         item.done = match item.progress {
             Some(Progress { passed, stages }) => passed == stages,
@@ -281,30 +282,29 @@ fn search(directory: &Path, depth: u32, found: &mut Vec<Project>) -> Result<(), 
     Ok(())
 }
 
-/// Returns the number of passed stages for each lesson. If several repositories have the same
-/// lesson, the highest number counts.
-fn passed_stages(projects: &[Project]) -> Result<BTreeMap<&'static str, usize>, Error> {
-    let mut passed = BTreeMap::new();
+/// Returns the progress in each lesson of the `projects`. If several repositories have the same
+/// lesson, the most advanced one counts.
+fn best_progress(projects: &[Project]) -> Result<BTreeMap<&'static str, Progress>, Error> {
+    let rank = |it: &Progress| (it.passed == it.stages, it.passed);
+
+    let mut best = BTreeMap::new();
     for project in projects {
         let failed = |error| format!("{}/lesson.toml: {error}", project.directory.display());
         let current = lessons::find(&project.lesson).map_err(failed)?;
-        if project.stage != DONE {
-            current.stage(&project.stage).map_err(failed)?;
-        }
 
-        for lesson in current.with_earlier() {
-            if project.is_supplied(lesson) || !lesson.allows(&project.language) {
-                continue;
+        for lesson in lessons::all().filter(|it| it.series == current.series) {
+            let stages = project.stages(lesson).len();
+            let mut passed = project.passed_stages(lesson)?;
+            if project.is_supplied(lesson) {
+                passed = 0;
             }
 
-            let is_next =
-                |stage: &Stage| lesson.name == current.name && stage.name == project.stage;
-            let count = lesson.stages.iter().take_while(|it| !is_next(it)).count();
-            let highest = passed.entry(lesson.name).or_default();
-            *highest = count.max(*highest);
+            let progress = Progress { passed, stages };
+            let best = best.entry(lesson.name).or_insert(progress);
+            *best = std::cmp::max_by_key(progress, *best, rank);
         }
     }
-    Ok(passed)
+    Ok(best)
 }
 
 fn write_calendar(out: &mut impl Write, items: &[Item], pace: Option<u32>) -> Result<(), Error> {
@@ -397,8 +397,8 @@ fn next_lesson(project: &Project) -> Option<&'static Lesson> {
         return outline.next(current, &project.language);
     }
 
-    // After milestone 6, the store waits for its last lesson while Raft comes first.
-    let is_begun = project.stage != current.stages[0].name;
+    // After the Bitcask lesson, the store waits for its last lesson while Raft comes first.
+    let is_begun = project.stage != project.stages(current)[0].name;
     match project.finished_lessons().ok()?.pop() {
         Some(last) if !is_begun && !project.is_supplied(last) => {
             outline.next(last, &project.language)

@@ -23,6 +23,8 @@ struct Findings {
     unfinished: Vec<&'static Lesson>,
     /// The finished lessons whose program does not build.
     unbuilt: Vec<&'static Lesson>,
+    /// The number of stages of those lessons.
+    unbuilt_stages: usize,
     /// The origin of each file that came from the course, by its absolute path.
     files: BTreeMap<PathBuf, Origin>,
 }
@@ -80,6 +82,7 @@ impl Findings {
             Ok(program) => program,
             Err(error) => {
                 command_line::print_to_stderr(format_args!("error: {error}"));
+                self.unbuilt_stages += own.iter().flat_map(|it| project.stages(it)).count();
                 self.unbuilt.extend(own);
                 return Ok(());
             }
@@ -88,7 +91,7 @@ impl Findings {
         for lesson in own {
             command_line::print_to_stderr(format_args!("Testing {}", lesson.title));
             let mut stages = Vec::new();
-            for stage in lesson.stages {
+            for stage in project.stages(lesson) {
                 let report = run::stage(lesson, stage, &program, &project.failures());
                 if report.outcome.is_err() {
                     command_line::print_to_stderr(format_args!("  {}: {report}", stage.title));
@@ -144,13 +147,12 @@ impl Findings {
 
     fn write_stages(&self, out: &mut impl Write) -> Result<(), Error> {
         let passed = self.reports().filter(|it| it.outcome.is_ok()).count();
-        let unbuilt: usize = self.unbuilt.iter().map(|lesson| lesson.stages.len()).sum();
         writeln!(
             out,
             "# The faults and attacks that this work survived\n\n\
              `lesson report` of the keyproof course wrote this page. It ran the stages of each lesson\n\
              that the author has finished: **{passed} of {} passed**.",
-            self.reports().count() + unbuilt
+            self.reports().count() + self.unbuilt_stages
         )?;
 
         for Tested { lesson, stages } in &self.tested {

@@ -50,7 +50,9 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
         Program::new(&arguments.program, Path::new(".")),
     ) {
         let mut failures = tempfile::Builder::new().prefix("lesson-").tempdir()?;
-        let first = run_stages(arguments, lesson, 0, &program, failures.path())?;
+        // The program is only a binary, whose language is unknown.
+        let stages = lesson.stages_in("");
+        let first = run_stages(arguments, lesson, &stages, 0, &program, failures.path())?;
         failures.disable_cleanup(first.is_some());
         return Ok(exit_code(first.as_ref()));
     }
@@ -157,10 +159,13 @@ fn test_project(
 ) -> Result<ExitCode, Error> {
     let current = project.current_lesson()?;
     let lesson = arguments.lesson.unwrap_or(current);
-    let is_current = |stage: &Stage| lesson.name == current.name && stage.name == project.stage;
-    let start = lesson.stages.iter().position(is_current);
-    let start = start.filter(|_| !arguments.all).unwrap_or(0);
-    let mut first = run_stages(arguments, lesson, start, program, &project.failures())?;
+    let stages = project.stages(lesson);
+    let passed = project.passed_stages(lesson)?;
+    let is_resumed = passed < stages.len() && !arguments.all;
+    let start = if is_resumed { passed } else { 0 };
+
+    let failures = project.failures();
+    let mut first = run_stages(arguments, lesson, &stages, start, program, &failures)?;
     if first.is_none() && arguments.stage.is_none() {
         first = run_earlier_lessons(arguments, lesson, &project, program)?;
     }
@@ -188,11 +193,11 @@ fn test_project(
             // A finished lesson stays finished, so that `lesson report` shows the new failure.
             (Some(_), _) if project.stage == DONE => {}
             (Some(_), _) if regression.is_some() => {
-                let last = lesson.stages.last().expect("a lesson has stages");
+                let last = stages.last().expect("a lesson has stages");
                 project.save_progress(lesson.name, last.name)?;
             }
             (Some(first), _) => project.save_progress(lesson.name, first.stage.name)?,
-            (None, Some(next)) => project.save_progress(next.name, next.stages[0].name)?,
+            (None, Some(next)) => project.save_progress(next.name, project.stages(next)[0].name)?,
             (None, None) => project.save_progress(lesson.name, DONE)?,
         }
         if first.is_none() {
@@ -232,8 +237,10 @@ fn run_earlier_lessons(
         seeds: None,
         ..arguments.clone()
     };
+    let failures = project.failures();
     for earlier in lessons {
-        let first = run_stages(&arguments, earlier, 0, program, &project.failures())?;
+        let stages = project.stages(earlier);
+        let first = run_stages(&arguments, earlier, &stages, 0, program, &failures)?;
         if first.is_some() {
             return Ok(first);
         }
@@ -272,24 +279,27 @@ fn what_comes_next(lesson: &Lesson, project: &Project) -> Result<String, Error> 
 fn run_stages(
     arguments: &Arguments,
     lesson: &'static Lesson,
+    stages: &[&'static Stage],
     start: usize,
     program: &Program,
     failures: &Path,
 ) -> Result<Option<NotPassed>, Error> {
-    let only = arguments
-        .stage
-        .as_ref()
-        .map(|name| lesson.stage(name))
-        .transpose()?;
+    let only = arguments.stage.as_deref();
+    if let Some(name) = only.filter(|name| stages.iter().all(|stage| stage.name != *name)) {
+        // The learner may choose a stage that the project would leave out.
+        let stages = [lesson.stage(name)?];
+        return run_stages(arguments, lesson, &stages, 0, program, failures);
+    }
+
     let mut stdout = command_line::stdout();
     if !arguments.json {
         writeln!(stdout, "{}", lesson.title)?;
     }
 
     let mut first = None;
-    for index in (start..lesson.stages.len()).chain(0..start) {
-        let stage = &lesson.stages[index];
-        if only.is_some_and(|only| only.name != stage.name) {
+    for index in (start..stages.len()).chain(0..start) {
+        let stage = stages[index];
+        if only.is_some_and(|only| only != stage.name) {
             continue;
         }
 
@@ -297,7 +307,7 @@ fn run_stages(
             if index == 0 && start > 0 && only.is_none() {
                 writeln!(stdout, "The earlier stages must still pass:")?;
             }
-            let number = format!("{}/{}", index + 1, lesson.stages.len());
+            let number = format!("{}/{}", index + 1, stages.len());
             write!(stdout, "{number:>6} {:49} ", stage.title)?;
             stdout.flush()?;
         }

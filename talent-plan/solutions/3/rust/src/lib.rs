@@ -1,6 +1,16 @@
-//! A key-value store, and a server for Redis clients.
+//! A key-value store, with a server and a client for the protocol of Redis.
 
+mod client;
 mod commands;
+mod engine;
+mod reply;
 mod resp;
 pub mod server;
+mod sled_engine;
 pub mod store;
+
+pub use client::Client;
+pub use engine::Engine;
+pub use reply::Reply;
+pub use sled_engine::SledEngine;
+pub use store::{Changes, Store};

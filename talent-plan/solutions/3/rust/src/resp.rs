@@ -3,7 +3,7 @@
 use std::io::{self, BufRead, ErrorKind, Read};
 
 const MAX_ARGUMENTS: usize = 1024;
-const MAX_BYTES: usize = 16_000_000;
+pub const MAX_BYTES: usize = 16_000_000;
 /// The longest line with a length, in bytes.
 const MAX_LINE: u64 = 32;
 

@@ -1,5 +1,6 @@
 //! A key-value store, with a server and a client for the protocol of Redis.
 
+mod batch;
 mod client;
 mod commands;
 mod engine;

@@ -1,5 +1,6 @@
 //! A key-value store, with a server and a client for the protocol of Redis.
 
+mod batch;
 mod client;
 mod commands;
 mod engine;
@@ -7,6 +8,7 @@ mod pool;
 mod reply;
 mod resp;
 pub mod server;
+mod sled_engine;
 pub mod store;
 
 pub use client::Client;
@@ -15,4 +17,5 @@ pub use engine::Engine;
 pub use pool::ThreadPool;
 pub use reply::Reply;
 pub use server::{Job, listen};
+pub use sled_engine::SledEngine;
 pub use store::{Changes, Store};

@@ -11,7 +11,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
 
-use crate::engine::Batch;
+use crate::batch::Batch;
 use crate::resp::read_request;
 use crate::{Engine, Reply, execute};
 

@@ -12,7 +12,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
 use tracing::{debug, info, warn};
 
-use crate::engine::Batch;
+use crate::batch::Batch;
 use crate::metrics::{self, COMMITS, CONNECTIONS};
 use crate::resp::read_request;
 use crate::{Engine, Reply, execute};

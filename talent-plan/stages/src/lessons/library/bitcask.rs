@@ -1,12 +1,11 @@
-//! The lesson after milestone 6: a store for large data, sled as a second engine, and a benchmark.
+//! The lesson after milestone 6: a store for large data.
 
-use super::{Check, compiler_error, failure, in_directory, repository, run_cargo};
-use crate::process::last_lines;
-use crate::{Hint, Lesson, Rule, Stage, StageResult, Status, Trial};
+use super::Check;
+use crate::{Hint, Lesson, Rule, Stage};
 
 pub(crate) const LESSON: Lesson = Lesson {
     name: "bitcask",
-    title: "Bitcask: large data, benchmarked against sled",
+    title: "Bitcask: large data and bit rot",
     page: "rust-bitcask.md",
     series: "store",
     stages: &[
@@ -19,16 +18,6 @@ pub(crate) const LESSON: Lesson = Lesson {
             name: "bit-rot",
             title: "a value is corrupted while the store is open",
             run: |trial| BIT_ROT.run(trial),
-        },
-        Stage {
-            name: "sled",
-            title: "sled is a second durable engine",
-            run: |trial| SLED.run(trial),
-        },
-        Stage {
-            name: "benchmark",
-            title: "criterion runs both engines",
-            run: benchmark,
         },
     ],
 };
@@ -58,53 +47,3 @@ const BIT_ROT: Check = Check {
         },
     },
 };
-
-const SLED: Check = Check {
-    name: "sled",
-    source: include_str!("checks/sled.rs"),
-    rule: Rule {
-        why: "`SledEngine` implements `Engine` with sled, and its `write` returns only when the batch is durable.",
-        hint: Hint {
-            question: "Where is a batch when sled's `apply_batch` returns?",
-            idea: "It is in sled's own buffer, which a crash loses. Call `flush` before `write` returns.",
-            solution: ("bitcask/rust/src/sled_engine.rs", "fn write"),
-        },
-    },
-};
-
-const BENCHMARK: Rule = Rule {
-    why: "benches/engines.rs has the criterion benchmarks write/kvs, write/sled, read/kvs and read/sled.",
-    hint: Hint {
-        question: "Does Cargo.toml say `harness = false`? What are your groups and functions called?",
-        idea: "A benchmark's name is GROUP/FUNCTION. Write one function that is generic over `Engine`, and call it for both engines.",
-        solution: ("bitcask/rust/benches/engines.rs", "fn measure"),
-    },
-};
-
-/// Runs each benchmark once, in criterion's test mode. Times are not judged.
-fn benchmark(trial: &Trial) -> StageResult {
-    let command = in_directory(
-        &repository(trial)?,
-        "cargo test -q --target-dir target -p kvs --bench engines",
-    );
-    let output = run_cargo(trial, &command)?;
-
-    if output.status != Status::Code(0) {
-        let got = compiler_error(&output);
-        return Err(failure(
-            &BENCHMARK,
-            &command,
-            "benchmarks that compile and run",
-            got,
-        ));
-    }
-
-    for name in ["write/kvs", "write/sled", "read/kvs", "read/sled"] {
-        if !output.stdout.contains(&format!("Testing {name}")) {
-            let expected = format!("a benchmark named {name}");
-            let got = format!("this output:{}", last_lines(&output.stdout, 12, ""));
-            return Err(failure(&BENCHMARK, &command, &expected, &got));
-        }
-    }
-    Ok(None)
-}

@@ -1,9 +1,10 @@
-//! Milestone 6: the learner's store as a Rust library.
+//! Milestone 6, and the other stages that use the learner's store as a Rust library.
 //!
 //! Each stage builds one file of `checks` as a package that depends on the learner's crate. So a
 //! stage needs only its own part of the interface.
 
 pub(super) mod bitcask;
+pub(super) mod in_rust;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -16,15 +17,10 @@ use crate::{Failure, Hint, Lesson, Process, Rule, Stage, StageResult, Status, St
 
 pub(super) const LESSON: Lesson = Lesson {
     name: "library",
-    title: "Milestone 6: a library with engines, a pool and a client",
+    title: "Milestone 6: the store and the server as a library",
     page: "project-6.md",
     series: "store",
     stages: &[
-        Stage {
-            name: "engines",
-            title: "two engines behave like one model",
-            run: |trial| ENGINES.run(trial),
-        },
         Stage {
             name: "torn-batch",
             title: "a batch is cut off at each byte",
@@ -40,30 +36,7 @@ pub(super) const LESSON: Lesson = Lesson {
             title: "the server hands its requests to the caller",
             run: |trial| LISTEN.run(trial),
         },
-        Stage {
-            name: "client",
-            title: "a client gets split, broken and late replies",
-            run: |trial| CLIENT.run(trial),
-        },
-        Stage {
-            name: "pool",
-            title: "a thread pool survives panics",
-            run: |trial| POOL.run(trial),
-        },
     ],
-};
-
-const ENGINES: Check = Check {
-    name: "engines",
-    source: include_str!("checks/engines.rs"),
-    rule: Rule {
-        why: "`Store` and `BTreeMap<String, String>` implement the trait `Engine`, and give the same results. A store keeps its files in its own directory.",
-        hint: Hint {
-            question: "Does lib.rs export the names of the page? What does `None` in a batch do to `get` and `keys`?",
-            idea: "Copy the trait from the page, implement it twice, and export it with `pub use`. `None` removes the key. Join each file name to the directory, also in the compaction.",
-            solution: ("library/rust/src/engine.rs", "impl Engine for BTreeMap"),
-        },
-    },
 };
 
 const TORN_BATCH: Check = Check {
@@ -101,32 +74,6 @@ const LISTEN: Check = Check {
             question: "What happens to the tasks when `listen` returns, and drops its variables?",
             idea: "Bind first, so that the caller gets the error. Then move the runtime into a new thread, which accepts connections. A job holds the request and the sender of a oneshot channel.",
             solution: ("library/rust/src/server.rs", "pub fn listen"),
-        },
-    },
-};
-
-const CLIENT: Check = Check {
-    name: "client",
-    source: include_str!("checks/client.rs"),
-    rule: Rule {
-        why: "`call` returns the reply to its own request, or an error. After an error, all later calls fail.",
-        hint: Hint {
-            question: "A call has timed out, and then its reply arrives. What does the next call read?",
-            idea: "Set both timeouts of the socket. Keep the connection in an `Option`: take it out for a call, and put it back only after a whole reply. Read a value with `read_exact`.",
-            solution: ("library/rust/src/client.rs", "pub fn call"),
-        },
-    },
-};
-
-const POOL: Check = Check {
-    name: "pool",
-    source: include_str!("checks/pool.rs"),
-    rule: Rule {
-        why: "a pool of n threads runs n closures at the same time, also after panics. `spawn` never waits, and `drop` waits for all closures.",
-        hint: Hint {
-            question: "Does a worker hold the lock of the queue while it works? What ends its loop?",
-            idea: "Receive in a `let` statement of its own: `while let` keeps the guard. Call the closure inside `catch_unwind`. In `drop`, drop the sender first, and then join the threads.",
-            solution: ("library/rust/src/pool.rs", "fn run_worker"),
         },
     },
 };
@@ -226,7 +173,7 @@ fn repository(trial: &Trial) -> StageResult<PathBuf> {
     let found = directories.find(|directory| directory.join("store/Cargo.toml").is_file());
     found.map(Path::to_owned).ok_or_else(|| {
         Stop::CannotTest(
-            "this lesson needs a Rust crate in the directory `store`; create one with `lesson new DIR --from library`".into(),
+            "this stage needs a Rust crate in the directory `store`; create one with `lesson new DIR --from LESSON`".into(),
         )
     })
 }

@@ -13,6 +13,7 @@ mod trace;
 
 pub use running::{Connection, Incomplete, Server, bulk, request};
 
+use super::library::in_rust;
 use crate::{Lesson, Stage};
 
 pub(super) const LESSONS: &[Lesson] = &[
@@ -77,6 +78,10 @@ pub(super) const LESSONS: &[Lesson] = &[
                 title: "a running server compacts and loses nothing",
                 run: protocol::compaction,
             },
+            in_rust::CLIENT,
+            in_rust::ENGINES,
+            in_rust::SLED,
+            in_rust::BENCHMARK,
         ],
     },
     Lesson {
@@ -120,6 +125,7 @@ pub(super) const LESSONS: &[Lesson] = &[
                 title: "strange requests harm no other client",
                 run: threads::panics,
             },
+            in_rust::POOL,
         ],
     },
     Lesson {

@@ -1,6 +1,5 @@
 //! Compares the store with sled. Both engines get the same data, and flush each batch.
 
-use std::io;
 use std::path::Path;
 
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
@@ -10,14 +9,14 @@ const KEYS: u64 = 100;
 const VALUE_BYTES: usize = 1000;
 
 fn engines(criterion: &mut Criterion) {
-    measure(criterion, "kvs", |path| Store::open(path));
-    measure(criterion, "sled", SledEngine::open);
+    measure(criterion, "kvs", |path| Store::open(path).unwrap());
+    measure(criterion, "sled", |path| SledEngine::open(path).unwrap());
 }
 
-fn measure<E: Engine>(criterion: &mut Criterion, name: &str, open: fn(&Path) -> io::Result<E>) {
+fn measure<E: Engine>(criterion: &mut Criterion, name: &str, open: fn(&Path) -> E) {
     // `/tmp` may be in memory, where fsync costs nothing.
     let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-    let mut engine = open(directory.path()).unwrap();
+    let mut engine = open(directory.path());
 
     let pair = |index| (format!("key {index}"), Some("v".repeat(VALUE_BYTES)));
     let changes: Changes = (0..KEYS).map(pair).collect();

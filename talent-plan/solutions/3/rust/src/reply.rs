@@ -18,7 +18,8 @@ pub enum Reply {
 }
 
 impl Reply {
-    pub(crate) fn encode(&self) -> String {
+    /// Returns the text that a server sends.
+    pub fn encode(&self) -> String {
         match self {
             Self::Status(text) => format!("+{text}\r\n"),
             Self::Error(text) => format!("-{text}\r\n"),
