@@ -2,8 +2,13 @@
 
 #![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
 
+mod bugs;
+mod choices;
 mod course;
 mod demos;
+mod layouts;
+mod editions;
+mod packages;
 mod portfolio;
 mod project;
 mod roadmap;

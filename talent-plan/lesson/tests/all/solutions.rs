@@ -10,11 +10,14 @@ use std::time::Duration;
 
 use lesson::project::Project;
 use lesson::{Hint, Lesson, Process, Program, Series, course, lessons, run};
-use serde::Deserialize;
 use tempfile::TempDir;
 
+use crate::bugs::{Bug, Bugs, bugs};
+use crate::choices::End;
+
 /// If this variable is set, the tests check everything: the starters and solutions in all
-/// languages, all bugs, and that each bug passes the stages before its own.
+/// languages, all bugs, that each bug passes the stages before its own, and both ends of each
+/// choice.
 const THOROUGH: &str = "KEYPROOF_LESSON_THOROUGH";
 
 /// The variable that selects one lesson by its name, such as `2a`, with all its bugs.
@@ -42,46 +45,8 @@ const SOLIDITY: &str = concat!(
     "/../../smart-contracts/node_modules"
 );
 
-/// The file `bugs/LESSON.toml`.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Bugs {
-    /// The language of the solution into which the bugs are planted.
-    language: String,
-    /// True if the lesson takes too long for CI, for example to compile its dependencies.
-    #[serde(default)]
-    slow: bool,
-    bug: Vec<Bug>,
-}
-
-/// A realistic mistake: the text `old` in a file of the solution is replaced by `new`.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Bug {
-    /// The language of this bug, if it differs from that of the file.
-    language: Option<String>,
-    /// The first stage that fails.
-    stage: String,
-    /// True if an earlier stage can also find the bug, depending on which process wins an
-    /// election.
-    #[serde(default)]
-    may_fail_earlier: bool,
-    file: String,
-    old: String,
-    new: String,
-    /// A text that the commands of the failure print when they are pasted into a shell. `[..]`
-    /// stands for any text.
-    shows: String,
-}
-
-fn is_thorough() -> bool {
+pub(crate) fn is_thorough() -> bool {
     std::env::var_os(THOROUGH).is_some()
-}
-
-fn bugs(lesson: &Lesson) -> Bugs {
-    let path =
-        Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/bugs/{}.toml", lesson.name));
-    toml::from_str(&fs::read_to_string(path).expect("each lesson has bugs")).expect("valid bugs")
 }
 
 /// Puts circom where `npm install` would put it. Node.js does not optimise the compiler, which
@@ -100,15 +65,17 @@ fn install_circom(project: &Path) {
 
 /// The version of a program that a test builds.
 #[derive(Clone, Copy)]
-enum Version<'a> {
+pub(crate) enum Version<'a> {
     /// The starter, with the solutions of the earlier lessons.
     Starter,
     Solution,
     WithBug(&'a Bug),
+    /// The solution with this end of each choice, and perhaps with a bug.
+    AtEnd(End, Option<&'a Bug>),
 }
 
 /// Creates a repository with this version of the program. Returns the directory of the project.
-fn create(
+pub(crate) fn create(
     repository: &Path,
     lesson: &'static Lesson,
     language: &str,
@@ -128,18 +95,26 @@ fn create(
         .unwrap()
         .directory;
 
-    if let Version::WithBug(Bug { file, old, new, .. }) = version {
+    if let Version::WithBug(bug) | Version::AtEnd(_, Some(bug)) = version {
+        let Bug { file, old, new, .. } = bug;
         let path = directory.join(file);
         let source = fs::read_to_string(&path).expect("the file of the bug");
         let name = lesson.name;
         assert_eq!(source.matches(old).count(), 1, "{name}, {file}: {old}");
         fs::write(path, source.replace(old, new)).expect("a writable file");
     }
+    if let Version::AtEnd(end, _) = version {
+        end.apply(lesson, language, &directory);
+    }
     directory
 }
 
 /// Builds a version of the program of `lesson`.
-fn build(lesson: &'static Lesson, language: &str, version: Version<'_>) -> (TempDir, Program) {
+pub(crate) fn build(
+    lesson: &'static Lesson,
+    language: &str,
+    version: Version<'_>,
+) -> (TempDir, Program) {
     let tool = match language {
         "solidity" if !Path::new(SOLIDITY).exists() => SOLIDITY,
         "circom" | "solidity" if Path::new(CIRCOM).exists() => "node",
@@ -260,7 +235,7 @@ fn languages(lesson: &Lesson) -> Vec<String> {
 
 fn solution_passes(lesson: &'static Lesson, language: &str) {
     let (_directory, program) = build(lesson, language, Version::Solution);
-    for stage in lesson.stages {
+    for stage in lesson.stages_in(language) {
         run::assert_passes_stage(lesson, stage, &program);
     }
 }
@@ -319,7 +294,7 @@ fn bugs_fail_at_their_stages(lesson: &'static Lesson) {
 }
 
 /// Runs `test` for each lesson that the variables select, with one thread for each core.
-fn for_each_lesson(test: fn(&'static Lesson)) {
+pub(crate) fn for_each_lesson(test: fn(&'static Lesson)) {
     let waiting = Mutex::new(match std::env::var(LESSON) {
         Ok(name) => vec![lessons::find(&name).unwrap()],
         Err(_) if is_thorough() => lessons::all().collect(),
