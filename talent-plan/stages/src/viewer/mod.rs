@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use serde::Serialize;
 use serde_json::json;
 
-use crate::Failure;
+use crate::{Failure, Stop};
 
 const FILE: &str = "viewer.html";
 /// The page has this many of the last steps, whatever they are.
@@ -122,6 +122,14 @@ impl Run {
             let line = format!("Step through this run in your browser: {}", path.display());
             failure.timeline.push(line);
         }
+    }
+
+    /// Like [`Self::attach_to`], for any reason to stop.
+    pub(crate) fn attach_if_failed(self, mut stop: Stop, directory: &Path) -> Stop {
+        if let Stop::Failed(failure) = &mut stop {
+            self.attach_to(failure, directory);
+        }
+        stop
     }
 
     /// Writes the page into `directory`, and returns its path.

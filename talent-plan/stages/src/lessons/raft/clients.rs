@@ -7,6 +7,7 @@ use simulation::history;
 use simulation::history::{Call, Operation, Response, Verdict};
 
 use super::answer::Reply;
+use super::blame::{self, Handled, SEARCH_STATES};
 use super::cluster::{Cluster, Due, Source};
 use super::rules;
 use crate::{StageResult, viewer};
@@ -19,8 +20,6 @@ const KEYS: [&str; 2] = ["x", COUNTER];
 /// Client 1 only reads, so it stays with a server that gives it outdated values.
 const READER: u64 = 1;
 const CLIENTS: u64 = 4;
-/// The search for an order ends without a result after this many states.
-const SEARCH_STATES: usize = 100_000;
 /// The number of requests that a failure shows.
 const SHOWN_REQUESTS: usize = 10;
 
@@ -38,8 +37,36 @@ impl Clients {
 
     /// Returns the answers with the replies that no order explains.
     pub(super) fn conflicting_replies(&self) -> impl Iterator<Item = Source> {
-        let conflicting = self.requests.iter().filter(|it| it.is_conflicting);
-        conflicting.filter_map(|request| request.answer)
+        self.requests
+            .iter()
+            .flat_map(|request| match request.blame {
+                None => Vec::new(),
+                Some(Blame::Conflicts) => Vec::from_iter(request.answer),
+                Some(Blame::ExecutedTwice) => request.results.iter().map(|(by, _)| *by).collect(),
+            })
+    }
+
+    /// Records that a leader got `event` at the time `now`, if it is a request.
+    pub(super) fn record_copy(&mut self, now: u64, event: &Value) {
+        if let Some((client, number)) = event["client"].as_u64().zip(event["number"].as_u64())
+            && let Some(request) = self.request_mut(client, number)
+        {
+            request.copies.push(now);
+        }
+    }
+
+    /// Records a reply that leaves a server, even if it is lost or its client ignores it.
+    pub(super) fn record_result(&mut self, source: Source, reply: &Reply) {
+        if let Some(request) = self.request_mut(reply.client, reply.number)
+            && request.results.iter().all(|(_, old)| *old != reply.result)
+        {
+            request.results.push((source, reply.result.clone()));
+        }
+    }
+
+    fn request_mut(&mut self, client: u64, number: u64) -> Option<&mut Request> {
+        let mut requests = self.requests.iter_mut();
+        requests.rfind(|request| request.client == client && request.number == number)
     }
 }
 
@@ -57,15 +84,53 @@ struct Client {
 
 struct Request {
     client: u64,
+    number: u64,
     key: &'static str,
     call: Call,
     /// The answer of a server that contained the reply.
     answer: Option<Source>,
-    /// True if its result is one of those that no order explains.
-    is_conflicting: bool,
+    /// The times at which a leader got a copy.
+    copies: Vec<u64>,
+    /// The different results that servers have replied, each with the first answer that had it.
+    results: Vec<(Source, Value)>,
+    blame: Option<Blame>,
+}
+
+/// The part of a request in a history that is not linearizable.
+#[derive(Clone, Copy, PartialEq)]
+enum Blame {
+    /// Its result is one of those that no order explains.
+    Conflicts,
+    /// An order exists if it took effect again.
+    ExecutedTwice,
 }
 
 impl Request {
+    fn new(client: u64, number: u64, key: &'static str, operation: Operation, now: u64) -> Self {
+        Self {
+            client,
+            number,
+            key,
+            call: Call {
+                operation,
+                called: now,
+                returned: None,
+            },
+            answer: None,
+            copies: Vec::new(),
+            results: Vec::new(),
+            blame: None,
+        }
+    }
+
+    fn handled(&self) -> Handled<'_> {
+        Handled {
+            call: self.call,
+            copies: &self.copies,
+            results: self.results.len(),
+        }
+    }
+
     fn command(&self) -> Value {
         match self.call.operation {
             Operation::Set(value) => json!(["put", self.key, value]),
@@ -97,7 +162,7 @@ impl Request {
 
     fn bar(&self) -> viewer::Request {
         let key = self.key;
-        let label = match (self.call.operation, self.reply()) {
+        let mut label = match (self.call.operation, self.reply()) {
             (Operation::Set(value), _) => format!("put {key} {value}"),
             (Operation::Increment, None) => format!("incr {key}"),
             (Operation::Increment, Some((_, result))) => format!("incr {key} → {result}"),
@@ -105,13 +170,19 @@ impl Request {
             (_, Some((_, result))) => format!("get {key} → {result}"),
         };
 
+        let mut answer = self.answer;
+        if self.blame == Some(Blame::ExecutedTwice) {
+            label += ", executed twice";
+            answer = self.results.last().map(|(by, _)| *by);
+        }
+
         viewer::Request {
             client: self.client,
             label,
             sent_ms: self.call.called,
             replied_ms: self.call.returned.map(|(at, _)| at),
-            step: self.answer.map(Source::step_id),
-            is_marked: self.is_conflicting,
+            step: answer.map(Source::step_id),
+            is_marked: self.blame.is_some(),
         }
     }
 
@@ -161,18 +232,7 @@ impl Cluster<'_> {
     pub(super) fn send_single_request(&mut self, server: u64) -> StageResult<()> {
         let client = CLIENTS + 1;
         let requests = &mut self.clients.requests;
-        let call = Call {
-            operation: Operation::Increment,
-            called: self.now,
-            returned: None,
-        };
-        let request = Request {
-            client,
-            key: COUNTER,
-            call,
-            answer: None,
-            is_conflicting: false,
-        };
+        let request = Request::new(client, 1, COUNTER, Operation::Increment, self.now);
         let event = json!({"event": "request", "client": client, "number": 1, "command": request.command()});
 
         if requests.iter().all(|request| request.client != client) {
@@ -211,19 +271,8 @@ impl Cluster<'_> {
                 1 | 2 if key != COUNTER => Operation::Set(100 * (requests.len() as i64 + 1)),
                 _ => Operation::Increment,
             };
-            let call = Call {
-                operation,
-                called: self.now,
-                returned: None,
-            };
             client.number += 1;
-            requests.push(Request {
-                client: id,
-                key,
-                call,
-                answer: None,
-                is_conflicting: false,
-            });
+            requests.push(Request::new(id, client.number, key, operation, self.now));
             requests.len() - 1
         });
 
@@ -271,9 +320,7 @@ impl Cluster<'_> {
         if history::search(&calls, SEARCH_STATES) == Verdict::Impossible {
             let is_new = |request: &&mut Request| request.client == reply.client;
             let newest = of_key.iter().rposition(is_new).unwrap_or_default();
-            for position in conflicts(&calls, newest) {
-                of_key[position].is_conflicting = true;
-            }
+            got += &assign_blame(&mut of_key, newest);
 
             of_key.sort_by_key(|request| request.call.returned.map_or(u64::MAX, |(at, _)| at));
             got += &format!(". The last requests for {key}, in the order of their replies:");
@@ -294,66 +341,28 @@ impl Cluster<'_> {
     }
 }
 
-/// Returns the positions of the calls that conflict, in a history that was linearizable until the
-/// call at `newest` got its reply.
-///
-/// These are that call, and each recent one without whose reply an order would exist. If several
-/// later results each contradict the new one, no single reply is to blame. The last one that
-/// arrived before the call began then stands for all of them.
-fn conflicts(calls: &[Call], newest: usize) -> Vec<usize> {
-    let replied_at = |position: usize| calls[position].returned.map(|(at, _)| at);
-    let mut others = Vec::from_iter((0..calls.len()).filter(|&position| position != newest));
-    others.retain(|&position| replied_at(position).is_some());
-    others.sort_by_key(|&position| replied_at(position));
-
-    let is_to_blame = |position: &usize| {
-        let mut without_reply = calls.to_vec();
-        without_reply[*position].returned = None;
-        history::search(&without_reply, SEARCH_STATES) == Verdict::Linearizable
-    };
-    let recent = others.iter().copied().rev().take(SHOWN_REQUESTS);
-    let mut conflicts = Vec::from_iter(recent.filter(is_to_blame));
-
-    let is_before = |position: &usize| replied_at(*position) < Some(calls[newest].called);
-    let last_before = others.into_iter().rfind(is_before);
-    let last_blamed = conflicts.first().and_then(|&position| replied_at(position));
-    conflicts.extend(last_before.filter(|&position| replied_at(position) > last_blamed));
-
-    conflicts.push(newest);
-    conflicts.sort_unstable();
-    conflicts
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Returns the conflicts of calls that follow each other without overlapping.
-    fn conflicts_of(history: &[(Operation, Response)]) -> Vec<usize> {
-        let call = |(&(operation, response), start): (_, u64)| Call {
-            operation,
-            called: start,
-            returned: Some((start + 5, response)),
-        };
-        let calls = Vec::from_iter(history.iter().zip((0..).step_by(10)).map(call));
-        conflicts(&calls, calls.len() - 1)
+/// Marks the requests that are to blame for the result of the one at `newest`. Returns a clause
+/// that names those which were executed twice, or an empty text.
+fn assign_blame(requests: &mut [&mut Request], newest: usize) -> String {
+    let handled = Vec::from_iter(requests.iter().map(|request| request.handled()));
+    let twice = blame::executed_twice(&handled, newest);
+    if twice.is_empty() {
+        let calls = Vec::from_iter(handled.iter().map(|request| request.call));
+        for position in blame::conflicts(&calls, newest) {
+            requests[position].blame = Some(Blame::Conflicts);
+        }
+        return String::new();
     }
 
-    #[test]
-    fn stale_read_conflicts_with_its_source_and_the_last_write() {
-        let put = |value| (Operation::Set(value), Response::Done);
-        let stale = (Operation::Get, Response::Value(Some(2)));
-
-        assert_eq!(
-            conflicts_of(&[put(1), put(2), put(3), put(4), stale]),
-            [1, 3, 4]
-        );
+    requests[newest].blame = Some(Blame::Conflicts);
+    let mut names = Vec::new();
+    for position in twice {
+        let request = &mut requests[position];
+        request.blame = Some(Blame::ExecutedTwice);
+        names.push(format!(
+            "request {} of client {}",
+            request.number, request.client
+        ));
     }
-
-    #[test]
-    fn increment_that_ran_twice_conflicts_with_the_one_before() {
-        let increment = |result| (Operation::Increment, Response::Number(result));
-
-        assert_eq!(conflicts_of(&[1, 2, 4].map(increment)), [1, 2]);
-    }
+    format!(", as if it had executed {} twice", names.join(" and "))
 }

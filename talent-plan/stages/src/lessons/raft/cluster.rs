@@ -323,10 +323,13 @@ impl<'a> Cluster<'a> {
         event["now"] = now.into();
         server.latest.line += 1;
         let source = server.latest;
-        let answer: Rc<Answer> = process
-            .ask(&event)
-            .map(Rc::new)
-            .map_err(|stop| self.with_timeline(&[source], stop))?;
+        let answer: Rc<Answer> = process.ask(&event).map(Rc::new).map_err(|stop| {
+            self.timeline.add_unanswered(id, &event);
+            self.with_timeline(&[], stop)
+        })?;
+        if answer.role == Role::Leader {
+            self.clients.record_copy(now, &event);
+        }
 
         let is_wake = event["event"] == "wake";
         self.timeline
@@ -482,6 +485,7 @@ impl<'a> Cluster<'a> {
             return self.update_state_machine(source, answer);
         }
         for reply in &answer.reply {
+            self.clients.record_result(source, reply);
             self.transmit(|| Due::Reply(source, reply.clone()));
         }
         Ok(())

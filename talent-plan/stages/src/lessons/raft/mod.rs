@@ -5,6 +5,7 @@
 //! do not judge the content of messages.
 
 mod answer;
+mod blame;
 mod clients;
 mod cluster;
 mod model;

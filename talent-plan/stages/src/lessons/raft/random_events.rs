@@ -66,7 +66,7 @@ fn play(trial: &Trial, lab: Lab, seed: u64, steps: usize) -> StageResult<Option<
     Ok(Some(FailedRun { steps, failure }))
 }
 
-/// Returns the shortest failure among `first` and those of further seeds.
+/// Returns the shortest failure with small numbers, or `first` if no short run fails.
 fn shortest(trial: &Trial, lab: Lab, first: FailedRun) -> StageResult<FailedRun> {
     // Each run replaces the files to which a failure refers.
     let directory = tempfile::tempdir_in(&trial.directory)?;
@@ -77,8 +77,9 @@ fn shortest(trial: &Trial, lab: Lab, first: FailedRun) -> StageResult<FailedRun>
     };
 
     let mut best = None;
-    let mut steps = first.steps.min(SHORT_STEPS);
-    for seed in 1..=SHORT_RUNS {
+    let mut steps = SHORT_STEPS;
+    // Each third seed has large numbers, which are hard to read.
+    for seed in (1..=SHORT_RUNS).filter(|seed| !seed.is_multiple_of(3)) {
         let Some(fewer) = steps.checked_sub(1) else {
             break;
         };

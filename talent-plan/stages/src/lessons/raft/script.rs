@@ -92,11 +92,14 @@ impl<'a> Script<'a> {
         if event["event"] != "wake" {
             self.sent.clear();
         }
-        self.answer = Rc::new(self.process.ask(&event)?);
+        self.latest.line += 1;
+        self.answer = Rc::new(self.process.ask(&event).map_err(|stop| {
+            self.timeline.add_unanswered(self.latest.id, &event);
+            self.run().attach_if_failed(stop, &self.trial.directory)
+        })?);
         answer::write(&mut self.disk, &self.answer.write);
         self.sent.extend(self.answer.send.iter().cloned());
 
-        self.latest.line += 1;
         self.timeline
             .add_exchange(self.latest, event, Rc::clone(&self.answer));
 

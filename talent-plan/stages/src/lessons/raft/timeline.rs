@@ -26,6 +26,11 @@ enum Record {
         event: Value,
         answer: Rc<Answer>,
     },
+    /// The server ended, hung, or printed something that is not an answer.
+    Unanswered {
+        id: u64,
+        event: Value,
+    },
     Crash {
         ms: u64,
         id: u64,
@@ -45,6 +50,12 @@ impl Timeline {
             event,
             answer,
         });
+    }
+
+    /// Adds an event to which server `id` gave no valid answer. It is always marked.
+    pub(super) fn add_unanswered(&mut self, id: u64, event: &Value) {
+        let event = event.clone();
+        self.records.push(Record::Unanswered { id, event });
     }
 
     /// Adds the power cut of server `id`.
@@ -74,6 +85,11 @@ impl Timeline {
             } => Step {
                 is_marked: marked.contains(source),
                 ..self.exchange_step(&mut observed, *source, event, answer)
+            },
+            Record::Unanswered { id, event } => Step {
+                effects: "gives no valid answer".into(),
+                is_marked: true,
+                ..event_step(*id, event, "(no valid answer)")
             },
             Record::Crash { ms, id } => {
                 observed.crash(*id);
@@ -130,22 +146,14 @@ impl Timeline {
         let is_vote = event["message"]["type"] == "RequestVoteReply";
         let is_of_interest = has_new_log || is_vote || event["event"] == "propose";
 
-        let sender = event["from"].as_u64().map(|id| format!("server {id}"));
-        let client = event["client"].as_u64().map(|_| "clients".to_owned());
         let answer_json = serde_json::to_string(answer).unwrap_or_default();
-        let json = [event.to_string(), answer_json];
         Step {
             id: (!answer.reply.is_empty()).then(|| source.step_id()),
-            ms: event["now"].as_u64().unwrap_or_default(),
-            from: sender.or(client),
-            node: Some(format!("server {id}")),
-            event: format!("{:.JSON_LENGTH$}", without_padding(&describe(event))),
-            effects: format!("{:.JSON_LENGTH$}", without_padding(&effects.join("; "))),
+            effects: shorten(&effects.join("; ")),
             is_routine: effects.is_empty() && !is_of_interest,
             is_landmark: is_new_role && answer.role == Role::Leader,
-            exchange: Some(json.map(|json| format!("{:.JSON_LENGTH$}", without_padding(&json)))),
             server,
-            ..Step::default()
+            ..event_step(id, event, &answer_json)
         }
     }
 }
@@ -179,6 +187,24 @@ pub(super) fn summary(steps: &[Step], count: usize) -> Vec<String> {
 /// Returns true if a step belongs in the text of a story or a failure.
 pub(super) fn has_effect(step: &Step) -> bool {
     step.is_landmark || !step.effects.is_empty() || step.event.starts_with("propose")
+}
+
+/// Returns the step for an event of server `id`, without its effects.
+fn event_step(id: u64, event: &Value, answer: &str) -> Step {
+    let sender = event["from"].as_u64().map(|id| format!("server {id}"));
+    let client = event["client"].as_u64().map(|_| "clients".to_owned());
+    Step {
+        ms: event["now"].as_u64().unwrap_or_default(),
+        from: sender.or(client),
+        node: Some(format!("server {id}")),
+        event: shorten(&describe(event)),
+        exchange: Some([shorten(&event.to_string()), shorten(answer)]),
+        ..Step::default()
+    }
+}
+
+fn shorten(text: &str) -> String {
+    format!("{:.JSON_LENGTH$}", without_padding(text))
 }
 
 fn fault_step(ms: u64, actor: &str, text: &str) -> Step {
