@@ -105,10 +105,12 @@ function drawServers() {
     const className = server === correct ? "correct" : classes({ active: steps[current].node === `server ${server.id}` });
     return element("tr", { className }, serverHeading(server, network), ...cells, element("td", {}));
   });
+  keepFocusIn(byId("logs"));
   byId("servers").replaceChildren(
     element("thead", {}, element("tr", {}, corner, ...headings, element("td", {}))),
     element("tbody", {}, ...body),
   );
+  for (const row of body) setTabStop(row, ".changed, .disputed .entry");
 
   const faults = [];
   if (network.groups.length) faults.push(`partition: ${network.groups.map((group) => group.join(" ")).join(" | ")}`);
@@ -160,7 +162,6 @@ function entryCell(server, index) {
       className: classes({ entry: true, committed: index <= server.committed, changed }),
       title: `entry ${index}, term ${entry.term ?? "unknown"}: ${entry.command ?? "unknown command"}`,
       style: { "--hue": hue(entry.term ?? 0) },
-      tabIndex: index === run.disputedIndex || changed ? 0 : -1,
       onclick: () => goToOrigin(server.id, entry),
     },
     element("b", {}, entry.term ?? "?"),
@@ -188,7 +189,6 @@ function goToOrigin(id, entry) {
   let position = current;
   while (position > 0 && isSameEntry(entry, entryAt(position - 1, id, entry.index))) position -= 1;
   goTo(position);
-  byId("logs").focus({ preventScroll: true });
 }
 
 // The requests
@@ -216,6 +216,7 @@ function drawRequests() {
     const style = { width: `${barOffset(endMs) + 40}px` };
     byId("bars").append(element("div", { style }, element("b", {}, `client ${client}`), ...bars, element("i", { className: "now" })));
   }
+  for (const row of byId("bars").children) setTabStop(row, ".marked");
   byId("shortened").hidden = !shortenedGaps.length;
   byId("conflict").hidden = !requests.some((request) => request.isMarked);
 }
@@ -233,7 +234,6 @@ function bar(request, endMs) {
       className: classes({ bar: true, pending: repliedMs === null, marked: isMarked, squeezed: isSqueezed }),
       title: `${label}; sent at ${sentMs} ms, ${repliedMs === null ? "no reply" : `reply at ${repliedMs} ms`}`,
       style: { left: `${barOffset(sentMs)}px`, width: `${width}px` },
-      tabIndex: isMarked ? 0 : -1,
       onclick: () => goTo(request.step && steps.findIndex((step) => step.id === request.step)),
     },
     element("span", {}, label),
@@ -242,6 +242,7 @@ function bar(request, endMs) {
 
 function moveRequests() {
   const bars = byId("bars");
+  keepFocusIn(bars);
   const offset = barOffset(steps[current].ms);
   for (const line of bars.querySelectorAll(".now")) line.style.left = `${offset}px`;
   bars.scrollLeft = offset - bars.clientWidth + 40;
@@ -352,6 +353,47 @@ const ACTIONS = [
   { button: "violation", key: "v", perform: goToViolation },
 ];
 
+/**
+ * Makes one button of a row of entries or bars reachable with Tab: the last that matches `preferred`, or else the last of all.
+ * @param {Element} row
+ * @param {string} preferred
+ */
+function setTabStop(row, preferred) {
+  const buttons = [...row.querySelectorAll("button")];
+  const stop = buttons.findLast((button) => button.matches(preferred)) ?? buttons.at(-1);
+  for (const button of buttons) button.tabIndex = button === stop ? 0 : -1;
+}
+
+/**
+ * Moves the focus from an entry or a bar to its `area`, where the arrow keys step through the events again.
+ * @param {HTMLElement} area
+ */
+function keepFocusIn(area) {
+  if (area.contains(document.activeElement)) area.focus({ preventScroll: true });
+}
+
+/**
+ * Moves the focus along a row of entries or bars, which scrolls the row. Returns false if `key` does something else.
+ * @param {HTMLButtonElement} focused
+ * @param {string} key
+ * @returns {boolean}
+ */
+function moveAlongRow(focused, key) {
+  const row = focused.closest("#logs tr, #bars > div");
+  if (!row) return false;
+
+  const buttons = [...row.querySelectorAll("button")];
+  const place = buttons.indexOf(focused);
+  const next = { ArrowLeft: place - 1, ArrowRight: place + 1, Home: 0, End: buttons.length - 1 }[key];
+  if (next === undefined) return false;
+
+  const target = buttons[next] ?? focused;
+  target.focus({ preventScroll: true });
+  target.scrollIntoView({ block: "nearest", inline: "nearest" });
+  setTabStop(row, ":focus");
+  return true;
+}
+
 function listen() {
   for (const { button, perform } of ACTIONS) byId(button).onclick = perform;
   byId("slider").oninput = ({ target }) => goTo([...rows.keys()][target.valueAsNumber]);
@@ -361,8 +403,11 @@ function listen() {
   };
 
   document.onkeydown = (event) => {
+    if (event.ctrlKey || event.metaKey || event.altKey) return;
+    if (moveAlongRow(event.target, event.key)) return event.preventDefault();
+
     const action = ACTIONS.find(({ key }) => key === event.key.toLowerCase());
-    if (!action || event.ctrlKey || event.metaKey || event.altKey || event.target.matches("select")) return;
+    if (!action) return;
     event.preventDefault();
     action.perform();
   };
@@ -379,7 +424,7 @@ function start() {
 
   byId("violation").hidden = byId("marks").hidden = !marked.length;
   byId("omitted").hidden = !run.omittedSteps;
-  byId("servers-section").hidden = byId("lanes-legend").hidden = !states.at(-1).servers.size;
+  byId("servers-section").hidden = byId("lanes-legend").hidden = byId("row-keys").hidden = !states.at(-1).servers.size;
   byId("requests-section").hidden = !requests.length;
   byId("only").append(...nodes.map((node) => element("option", {}, node)));
 
