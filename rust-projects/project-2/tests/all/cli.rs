@@ -1,5 +1,6 @@
 //! Tests of the command line of `kvs-2`: output, exit codes, and data that later runs find.
 
+use std::io::{Seek, Write};
 use std::path::Path;
 use std::process::{Command, Output};
 
@@ -52,6 +53,28 @@ fn invalid_command_line_exits_with_code_2_and_creates_nothing() {
     }
     let mut left = directory.path().read_dir().expect("readable");
     assert!(left.next().is_none());
+}
+
+#[test]
+fn batch_stops_at_a_line_that_is_not_a_command() {
+    let directory = directory();
+    let mut input = tempfile::tempfile().expect("a temporary file");
+    input
+        .write_all(b"set a 1\nget a\nset a\nrm a\n")
+        .expect("writable");
+    input.rewind().expect("seekable");
+
+    let mut batch = Command::new(env!("CARGO_BIN_EXE_kvs-2"));
+    batch.arg("batch").current_dir(&directory).stdin(input);
+    let output = batch.output().expect("kvs-2 starts");
+
+    assert_eq!(output.status.code(), Some(2));
+    assert_eq!(output.stdout, b"1\n");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("line 3"));
+    assert_eq!(
+        code_and_stdout(&directory, &["get", "a"]),
+        exited_with(0, "1\n")
+    );
 }
 
 #[test]

@@ -5,6 +5,7 @@
 //! only their locations.
 
 use std::collections::{BTreeMap, HashMap};
+use std::fmt;
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Write};
 use std::os::unix::fs::FileExt;
@@ -19,6 +20,27 @@ const CHECKSUM_LENGTH: usize = 9;
 
 /// Keys and their new values. `None` means that the key is removed.
 pub type Changes = BTreeMap<String, Option<String>>;
+
+/// The error for a record that is complete, but wrong. Callers can tell it from other I/O errors
+/// with `io::Error::downcast`.
+#[derive(Debug)]
+pub struct Corrupt {
+    pub offset: u64,
+}
+
+impl fmt::Display for Corrupt {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "the log is damaged at offset {}", self.offset)
+    }
+}
+
+impl std::error::Error for Corrupt {}
+
+impl From<Corrupt> for io::Error {
+    fn from(error: Corrupt) -> Self {
+        Self::new(io::ErrorKind::InvalidData, error)
+    }
+}
 
 /// The bytes of the log that contain one change.
 struct Location {
@@ -79,8 +101,9 @@ impl Store {
 
     /// Updates the keydir with a record that begins at `offset` in the log.
     fn apply(&mut self, record: &[u8], offset: u64) -> io::Result<()> {
+        let changes = decode(record).ok_or(Corrupt { offset })?;
         let mut offset = offset + CHECKSUM_LENGTH as u64;
-        for change in decode(record).ok_or_else(damaged)?.split_inclusive('\t') {
+        for change in changes.split_inclusive('\t') {
             let length = change.len();
             let (key, value) = split_change(change);
             let key = unescape(key);
@@ -96,13 +119,13 @@ impl Store {
     }
 
     pub fn get(&self, key: &str) -> io::Result<Option<String>> {
-        let Some(location) = self.keydir.get(key) else {
+        let Some(&Location { offset, length }) = self.keydir.get(key) else {
             return Ok(None);
         };
 
-        let mut bytes = vec![0; location.length];
-        self.log.read_exact_at(&mut bytes, location.offset)?;
-        let (_, value) = split_change(str::from_utf8(&bytes).map_err(|_| damaged())?);
+        let mut bytes = vec![0; length];
+        self.log.read_exact_at(&mut bytes, offset)?;
+        let (_, value) = split_change(str::from_utf8(&bytes).map_err(|_| Corrupt { offset })?);
         Ok(value.map(unescape))
     }
 
@@ -208,10 +231,6 @@ fn unescape(text: &str) -> String {
         .replace("%t", "\t")
         .replace("%e", "=")
         .replace("%p", "%")
-}
-
-fn damaged() -> io::Error {
-    io::Error::other("the log is damaged")
 }
 
 /// Returns the FNV-1a hash. It changes whenever one byte changes.

@@ -33,7 +33,7 @@ pub(super) const WRONG_ARGUMENTS: Hint = Hint {
 
 pub(super) const LOG: Hint = Hint {
     question: "The process of `set` has ended before `get` starts. Where can the value be in the meantime?",
-    idea: "Let `set` append one record with the key and the value to a file. When the program starts, read all records of this file into a map. The last stage will replace the values in this map by their offsets.",
+    idea: "Let `set` append one record with the key and the value to a file. When the program starts, read all records of this file into a map. The stage `keydir` will replace the values in this map by their offsets.",
     solution: ("2/rust/src/store.rs", "fn write("),
 };
 
@@ -113,4 +113,22 @@ pub(super) const KEYDIR: Hint = Hint {
     question: "What does your map store for each key? How much of the log do you hold at once while you replay it?",
     idea: "Replay the log one record at a time, and count the bytes that you have read. Map each key to the offset and the length of its newest record, and read that range of the file in `get`. A compaction moves the records, so it needs new offsets.",
     solution: ("2/rust/src/store.rs", "fn recover("),
+};
+
+pub(super) const BATCH: Hint = Hint {
+    question: "What does your program do with the argument `batch`? How often does it open the store?",
+    idea: "Open the store once. Then read standard input line by line, split each line at its spaces, and pass the words and the open store to the function that executes `set`, `get` and `rm`.",
+    solution: ("2/rust/src/main.rs", "fn batch("),
+};
+
+pub(super) const APPEND_POSITION: Hint = Hint {
+    question: "Where does `set` get the offset that it puts into the keydir? Is that number still right for the second write?",
+    idea: "The offset of a new record is the length of the log just before the write. Ask the file for its length, or keep a counter: set it after recovery has truncated the log, and add the bytes of each record, including tombstones. Flush your buffer before `get` reads the file.",
+    solution: ("2/rust/src/store.rs", "pub fn write("),
+};
+
+pub(super) const NEW_OFFSETS: Hint = Hint {
+    question: "Which fields of your store describe the old log? Does your compaction replace each of them?",
+    idea: "After the rename, replace the open file, each offset in the keydir, the append position and the count of garbage together. The simplest way is to replay the new log, as at startup.",
+    solution: ("2/rust/src/store.rs", "fn compact("),
 };

@@ -4,6 +4,7 @@ mod calls;
 mod crashes;
 mod disk;
 mod hints;
+mod offsets;
 mod store;
 
 use std::ops::RangeInclusive;
@@ -110,6 +111,11 @@ pub(super) const LESSONS: &[Lesson] = &[
                 name: "keydir",
                 title: "values stay on disk, and memory holds their offsets",
                 run: keydir,
+            },
+            Stage {
+                name: "offsets",
+                title: "one process reads after writes and compactions",
+                run: offsets::run,
             },
         ],
     },

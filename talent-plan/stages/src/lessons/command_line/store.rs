@@ -21,6 +21,10 @@ pub(super) const OVERWRITES: usize = 100;
 
 const LARGE_LENGTH: usize = 100_000;
 const TIME_LIMIT: Duration = Duration::from_secs(30);
+/// The time limit for a process that executes hundreds of commands.
+const BATCH_TIME_LIMIT: Duration = Duration::from_secs(120);
+/// The file in the directory of the trial from which `batch` reads.
+const INPUT: &str = "commands.txt";
 
 /// Returns a value of 100 kB: `number` with leading zeros.
 pub(super) fn large(number: usize) -> String {
@@ -70,7 +74,11 @@ impl Reply {
     }
 
     pub(super) fn matches(&self, output: &Output) -> bool {
-        output.status == Status::Code(self.code) && output.stdout == self.stdout
+        output.status == Status::Code(self.code) && self.is_printed_as(&output.stdout)
+    }
+
+    pub(super) fn is_printed_as(&self, stdout: &str) -> bool {
+        stdout == self.stdout
     }
 }
 
@@ -176,13 +184,39 @@ impl<'a> Store<'a> {
         arguments: &[&str],
     ) -> io::Result<Output> {
         let output = Process::run(program.args(arguments).current_dir(self.path()), TIME_LIMIT)?;
-        let end = if output.stdout.len() > 1000 {
-            " | tail -c 20"
-        } else {
-            ""
-        };
-        self.commands.push(self.command_line(arguments) + end);
+        self.commands.push(self.command_line(arguments));
+        if output.stdout.len() > 1000 {
+            self.show_only_end();
+        }
         Ok(output)
+    }
+
+    /// Returns the shell command that executes the commands on its standard input.
+    pub(super) fn batch(&self) -> String {
+        self.command_line(&["batch"])
+    }
+
+    /// Runs the shell command `line` with this standard input.
+    pub(super) fn run_with_input(&mut self, line: &str, input: &str) -> io::Result<Output> {
+        self.write_input(input)?;
+        self.commands.push(format!("{line} < {INPUT}"));
+
+        let mut shell = self.trial.program.with_environment(Command::new("bash"));
+        shell.args(["-c", line]).current_dir(self.path());
+        shell.stdin(fs::File::open(self.trial.directory.join(INPUT))?);
+        Process::run_with_input(&mut shell, BATCH_TIME_LIMIT)
+    }
+
+    /// Replaces the input that the commands of a failure read.
+    pub(super) fn write_input(&self, input: &str) -> io::Result<()> {
+        fs::write(self.trial.directory.join(INPUT), input)
+    }
+
+    /// Lets the last command of a failure print only the end of its output.
+    pub(super) fn show_only_end(&mut self) {
+        if let Some(last) = self.commands.last_mut() {
+            *last += " | tail -c 20";
+        }
     }
 
     /// Runs the program with a limit of 64 KiB on the size of files.
