@@ -372,7 +372,7 @@ fn data_of_an_earlier_version_is_refused() {
         let store = Store::new();
         store.data.put(key, value).unwrap();
         let error = integrity::repair(&store.data, &[]).unwrap_err();
-        assert!(error.to_string().contains("kvs-admin copy"), "{error}");
+        assert!(error.to_string().contains("version that wrote"), "{error}");
     }
 }
 
