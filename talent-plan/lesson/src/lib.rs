@@ -9,6 +9,7 @@ mod edition;
 pub mod lessons;
 pub mod portfolio;
 pub mod project;
+pub mod readme;
 
 pub use lessons::Series;
 pub use stages::{

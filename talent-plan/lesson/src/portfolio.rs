@@ -3,6 +3,7 @@
 //! A portfolio has one directory for each series of lessons, and each of these is a [`Project`].
 //! The files at its top, such as the README and the demo, come from the directory `portfolios` of
 //! the course. A portfolio grows only by new directories, so no file of the learner is replaced.
+//! Only the marked sections of the [`readme`] change.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -10,7 +11,7 @@ use std::path::{Path, PathBuf};
 use serde::Deserialize;
 
 use crate::project::{self, NO_LANGUAGE, Project, replace_file};
-use crate::{Error, Lesson, Series, course, lessons};
+use crate::{Error, Lesson, Series, course, lessons, readme};
 
 /// The file that marks the top directory of a portfolio.
 pub const FILE: &str = "portfolio.toml";
@@ -149,13 +150,6 @@ impl Outline {
         rest.skip(1).find(|next| next.allows(language))
     }
 
-    /// Returns the files for the top of a portfolio in `language`.
-    pub fn files(&self, language: &str) -> Result<course::Files, Error> {
-        let source = course::path("portfolios")?.join(self.name);
-        let parts = [source.join("any"), source.join(language)];
-        course::read_files(parts.into_iter().filter(|part| part.is_dir()))
-    }
-
     fn step(&self, lesson: &Lesson) -> Option<&Step> {
         self.steps.iter().find(|step| step.lesson == lesson.name)
     }
@@ -222,7 +216,7 @@ impl Portfolio {
 
         portfolio.check_addition(lesson, solved)?;
         portfolio.add(lesson, solved)?;
-        course::write_files(&outline.files(language)?, directory)?;
+        course::write_files(&portfolio.files()?, directory)?;
         portfolio.start(lesson)
     }
 
@@ -254,6 +248,39 @@ impl Portfolio {
     /// Returns the language that the learner chose for the portfolio.
     pub fn language(&self) -> &str {
         &self.settings.language
+    }
+
+    /// Returns the files that the course supplies for the top directory.
+    pub fn files(&self) -> Result<course::Files, Error> {
+        let source = course::path("portfolios")?.join(self.outline.name);
+        let parts = [source.join("any"), source.join(self.language())];
+        let mut files = course::read_files(parts.into_iter().filter(|part| part.is_dir()))?;
+
+        let page = files.entry(readme::FILE.into()).or_default();
+        if let Some(filled) = readme::with_section(page, "finished", &readme::finished(self)?) {
+            *page = filled;
+        }
+        Ok(files)
+    }
+
+    /// Updates the README's list of finished lessons.
+    pub fn describe_finished(&self) -> Result<(), Error> {
+        self.write_section("finished", &readme::finished(self)?)?;
+        Ok(())
+    }
+
+    /// Replaces the section `name` of the README. Returns false if the learner has removed it.
+    pub fn write_section(&self, name: &str, text: &str) -> Result<bool, Error> {
+        let path = self.directory.join(readme::FILE);
+        let old = fs::read_to_string(&path).unwrap_or_default();
+        let Some(new) = readme::with_section(&old, name, text) else {
+            return Ok(false);
+        };
+
+        if new != old {
+            replace_file(&path, new.as_bytes())?;
+        }
+        Ok(true)
     }
 
     /// Opens the project that the learner has started last.
@@ -299,6 +326,7 @@ impl Portfolio {
             }
         };
         self.join_workspace()?;
+        self.describe_finished()?;
 
         self.settings.current = lesson.series.into();
         replace_file(
@@ -313,7 +341,8 @@ impl Portfolio {
         for lesson in self.outline.lessons().rev() {
             self.add_alone(lesson, &lesson.with_earlier())?;
         }
-        self.join_workspace()
+        self.join_workspace()?;
+        self.describe_finished()
     }
 
     /// Checks that `lesson` belongs to this portfolio.

@@ -1,12 +1,12 @@
 //! Builds the three portfolios from our solutions, and runs their demos.
 
-use std::env;
-use std::fs;
+use std::ffi::OsString;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
+use std::{env, fs};
 
-use lesson::portfolio::{Outline, Portfolio};
+use lesson::portfolio::Portfolio;
 use lesson::project::Project;
 use lesson::{Process, Series, Status, course, lessons};
 
@@ -15,74 +15,129 @@ use crate::solutions::BuildPlace;
 /// The longest time for a demo, including its build.
 const TIME_LIMIT: Duration = Duration::from_secs(1800);
 
-/// Checks that the demo of the portfolio that begins with the lesson `first` succeeds, and prints
-/// the texts in `expected`. `tools` are the outside programs that it needs.
-fn assert_demo_prints(first: &str, tools: &[&str], expected: &[&str]) {
-    let root = course::root().unwrap();
-    let mut search_path = vec![
-        Path::new(env!("CARGO_BIN_EXE_lesson")).with_file_name(""),
-        root.join("zk-projects/node_modules/.bin"),
-        root.join("smart-contracts/node_modules/.bin"),
-    ];
-    search_path.extend(env::split_paths(&env::var_os("PATH").unwrap()));
-    for tool in tools {
-        let is_installed = search_path.iter().any(|path| path.join(tool).is_file());
-        assert!(
-            is_installed,
-            "{tool} is missing: run `.ci/install` and `cargo build`"
-        );
+/// The milestones of the store, each with a text that the demo prints only from then on.
+const MILESTONES: [(&str, &str); 5] = [
+    ("1", "kvs get mascot  ->  Key not found"),
+    ("2", "microseconds per durable write"),
+    ("3", "SET: "),
+    ("4", "With 8 clients"),
+    ("5", "GET visits  ->  2048"),
+];
+
+/// A portfolio in the shared build place, in which our solutions count as finished.
+struct Demo {
+    place: BuildPlace,
+    search_path: OsString,
+}
+
+impl Demo {
+    /// Creates a portfolio that has finished the lesson `last`. `tools` are the outside programs
+    /// that its demo needs.
+    fn after(last: &str, language: &str, tools: &[&str]) -> Self {
+        let root = course::root().unwrap();
+        let mut search_path = vec![
+            Path::new(env!("CARGO_BIN_EXE_lesson")).with_file_name(""),
+            root.join("zk-projects/node_modules/.bin"),
+            root.join("smart-contracts/node_modules/.bin"),
+        ];
+        search_path.extend(env::split_paths(&env::var_os("PATH").unwrap()));
+        for tool in tools {
+            let is_installed = search_path.iter().any(|path| path.join(tool).is_file());
+            assert!(
+                is_installed,
+                "{tool} is missing: run `.ci/install` and `cargo build`"
+            );
+        }
+
+        let place = BuildPlace::lock();
+        let last = lessons::find(last).unwrap();
+        Project::create(&place.repository, last, &last.with_earlier(), language).unwrap();
+        place.share_builds();
+
+        let search_path = env::join_paths(search_path).unwrap();
+        Self { place, search_path }
     }
 
-    let place = BuildPlace::lock();
-    let first = lessons::find(first).unwrap();
-    // No demo shows the metrics, and their dependencies take long to compile.
-    let lessons = Outline::of(first).unwrap().lessons();
-    let mut lessons = lessons.filter(|lesson| lesson.name != "metrics");
-    let last = lessons.rfind(|other| other.series == first.series).unwrap();
-    Project::create(&place.repository, last, &last.with_earlier(), "rust").unwrap();
-    Portfolio::open(&place.repository)
-        .unwrap()
-        .supply_all()
-        .unwrap();
-    place.share_builds();
-    if place.repository.join("import.sh").exists() {
-        import_password_circuit(&place.repository);
+    /// Finishes the lessons of all programs that the portfolio has not begun.
+    fn supply_all(&self) {
+        let portfolio = Portfolio::open(&self.place.repository).unwrap();
+        portfolio.supply_all().unwrap();
     }
 
-    let mut demo = Command::new("bash");
-    demo.arg("demo.sh").current_dir(&place.repository);
-    demo.env("PATH", env::join_paths(search_path).unwrap());
-    let output = Process::run(&mut demo, TIME_LIMIT).unwrap();
+    /// Checks that the demo of these `lessons`, or of all, succeeds and prints the texts in
+    /// `expected`. Returns its output.
+    fn assert_prints(&self, lessons: &[&str], expected: &[&str]) -> String {
+        let mut demo = Command::new("bash");
+        demo.arg("demo.sh").args(lessons);
+        demo.current_dir(&self.place.repository);
+        demo.env("PATH", &self.search_path);
+        // This profile reuses the compiled dependencies.
+        demo.env("BENCHMARK_PROFILE", "dev");
+        let output = Process::run(&mut demo, TIME_LIMIT).unwrap();
 
-    println!("{}", output.stdout);
-    assert!(
-        matches!(output.status, Status::Code(0)),
-        "{}",
-        output.stderr
-    );
-    for text in expected {
-        assert!(
-            output.stdout.contains(text),
-            "the demo did not print `{text}`"
-        );
+        println!("{}", output.stdout);
+        assert_eq!(output.status, Status::Code(0), "{}", output.stderr);
+        for text in expected {
+            assert!(
+                output.stdout.contains(text),
+                "the demo did not print `{text}`"
+            );
+        }
+        output.stdout
+    }
+}
+
+#[test]
+#[ignore = "needs Python and redis-cli"]
+fn demo_shows_each_milestone_only_once_it_is_finished() {
+    for (finished, (milestone, _)) in MILESTONES.iter().enumerate() {
+        let demo = Demo::after(milestone, "python", &["python3", "redis-benchmark"]);
+
+        let printed = demo.assert_prints(&[], &[]);
+
+        for (index, (_, text)) in MILESTONES.iter().enumerate() {
+            assert_eq!(printed.contains(text), index <= finished, "{text}");
+        }
     }
 }
 
 #[test]
 #[ignore = "needs redis-cli"]
+fn demo_of_month_2_runs_the_benchmark_and_the_pool() {
+    let demo = Demo::after("4", "rust", &["redis-benchmark"]);
+    demo.assert_prints(&[], &["write/kvs", "read/sled", "a thread pool survives"]);
+}
+
+#[test]
+#[ignore = "needs redis-cli"]
 fn database_answers_after_the_death_of_its_leader() {
-    let expected = ["survived the death of the leader", "still has 9 coins"];
-    assert_demo_prints("1", &["redis-cli"], &expected);
+    // The dependencies of the metrics take long to compile.
+    let demo = Demo::after("bitcask", "rust", &["redis-cli"]);
+    demo.supply_all();
+
+    let later = "5 library bitcask 2a 3b percolator cluster transactions";
+    demo.assert_prints(
+        &Vec::from_iter(later.split(' ')),
+        &[
+            "a batch is cut off",
+            "a value is corrupted",
+            "survived the death of the leader",
+            "still has 9 coins",
+        ],
+    );
 }
 
 #[test]
 #[ignore = "needs anvil and solc"]
-fn mixer_pays_on_anvil() {
-    assert_demo_prints(
-        "password",
-        &["node", "solcjs", "anvil", "cast", "zk-prove"],
+fn applications_run_on_anvil_from_the_first_one_on() {
+    let tools = ["node", "solcjs", "anvil", "cast", "zk-prove"];
+    let demo = Demo::after("password", "rust", &tools);
+    demo.assert_prints(&[], &["accepts the proof of password"]);
+
+    demo.supply_all();
+    demo.assert_prints(
+        &["mixer-contract"],
         &[
-            "accepts the proof of password",
             "The recipient has 0.99 ether.",
             "The mixer has paid exactly once.",
         ],
@@ -90,10 +145,22 @@ fn mixer_pays_on_anvil() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn prover_has_a_demo_after_its_first_lesson() {
+    let demo = Demo::after("proofs", "rust", &[]);
+
+    let printed = demo.assert_prints(&[], &["a comparison, with the help of the prover"]);
+
+    assert!(!printed.contains("kzg"), "{printed}");
+}
+
+#[test]
 #[ignore = "needs snarkjs"]
 fn snarkjs_accepts_the_proof_of_the_prover() {
-    let verdicts = ["snarkjs: OK!", "snarkjs: Invalid proof"];
-    assert_demo_prints("proofs", &["snarkjs"], &verdicts);
+    let demo = Demo::after("groth16", "rust", &["snarkjs"]);
+    import_password_circuit(&demo.place.repository);
+
+    demo.assert_prints(&[], &["snarkjs: OK!", "snarkjs: Invalid proof"]);
 }
 
 /// Imports the circuit from a portfolio of applications. That portfolio is then deleted, because

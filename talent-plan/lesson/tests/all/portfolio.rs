@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use lesson::portfolio::OUTLINES;
+use lesson::portfolio::{OUTLINES, Portfolio};
 use lesson::project::{DONE, Project};
 use lesson::{Series, course, lessons};
 
@@ -18,6 +18,10 @@ fn lesson(directory: &Path, line: &str, code: i32) -> String {
     let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     assert_eq!(output.status.code(), Some(code), "{line}: {printed}");
     printed
+}
+
+fn readme(top: &Path) -> String {
+    fs::read_to_string(top.join("README.md")).unwrap()
 }
 
 #[test]
@@ -74,6 +78,60 @@ fn start_keeps_all_files_of_the_learner() {
             assert_eq!(fs::read_to_string(path).unwrap(), "mine");
         }
     }
+}
+
+#[test]
+fn readme_describes_each_lesson_only_once_it_is_finished() {
+    for outline in OUTLINES {
+        let top = tempfile::tempdir().unwrap();
+        let top = top.path();
+        let first = outline.lessons().next().unwrap();
+        Project::create(top, first, &[], "rust").unwrap();
+        let mut portfolio = Portfolio::open(top).unwrap();
+
+        for next in outline.lessons() {
+            let row = format!("\n| {} | `{}` |", next.name, next.series);
+            let mut project = portfolio.start(next).unwrap();
+            assert!(!readme(top).contains(&row), "{}", readme(top));
+
+            project.save_progress(next.name, DONE).unwrap();
+            portfolio.describe_finished().unwrap();
+            assert!(readme(top).contains(&row), "{}", readme(top));
+        }
+    }
+}
+
+#[test]
+fn readme_marks_supplied_lessons_and_claims_no_skipped_stage() {
+    for (language, has_sled) in [("rust", true), ("python", false)] {
+        let top = tempfile::tempdir().unwrap();
+        lesson(top.path(), &format!("new . --from 4 --{language}"), 0);
+
+        let page = readme(top.path());
+
+        assert_eq!(page.matches("Supplied by the course").count(), 3, "{page}");
+        assert_eq!(page.contains("sled"), has_sled, "{page}");
+    }
+}
+
+#[test]
+#[ignore = "needs Python and strace"]
+fn readme_gets_results_but_keeps_the_learners_words() {
+    let top = tempfile::tempdir().unwrap();
+    let top = top.path();
+    let second = lessons::find("2").unwrap();
+    let mut store = Project::create(top, second, &second.with_earlier(), "python").unwrap();
+    store.save_progress("1", "version").unwrap();
+    let own = format!("My first words.\n{}My last words.\n", readme(top));
+    fs::write(top.join("README.md"), own).unwrap();
+
+    lesson(top, "", 0);
+    lesson(top, "compare --lesson 2", 0);
+
+    let page = readme(top);
+    assert!(page.contains("| 1 |") && !page.contains("| 2 |"), "{page}");
+    assert!(page.contains("| Writes per second"), "{page}");
+    assert!(page.starts_with("My first words.") && page.ends_with("My last words.\n"));
 }
 
 #[test]

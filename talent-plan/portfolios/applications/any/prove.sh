@@ -16,7 +16,8 @@ echo "2. The setup creates keys. They are only for tests: their creator could fo
 zk-prove setup circuit.r1cs
 
 echo "3. The prover turns the witness into a proof."
-zk-prove prove circuit.r1cs --wtns witness.wtns
+TIMEFORMAT="This took %1R seconds."
+time zk-prove prove circuit.r1cs --wtns witness.wtns
 
 echo "4. The verifier becomes a contract on anvil."
 start_anvil

@@ -2,14 +2,14 @@
 
 use std::fs;
 use std::io::Write;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
 use lesson::lessons::server::{Connection, Server, bulk, request};
 use lesson::project::Project;
-use lesson::{Error, Lesson, Process, Program, Series, Status, lessons};
+use lesson::{Error, Lesson, Process, Program, Series, Status, lessons, readme};
 use serde_json::{Value, json};
 
 #[derive(clap::Args)]
@@ -105,6 +105,14 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
         load.describe() + &plot(&results)
     };
     writeln!(command_line::stdout(), "{text}")?;
+
+    if let Some(portfolio) = project.portfolio()?
+        && arguments.with.is_none()
+        && !arguments.json
+        && portfolio.write_section("benchmark", &load.to_markdown(&results))?
+    {
+        eprintln!("\nThese results are now in your {}.", readme::FILE);
+    }
     Ok(ExitCode::SUCCESS)
 }
 
@@ -148,7 +156,13 @@ impl Load {
         };
 
         let lesson = lessons::find(self.lesson)?;
-        Project::create(directory, lesson, &lesson.with_earlier(), language)?.build()
+        let ours = Project::create(directory, lesson, &lesson.with_earlier(), language)?;
+
+        // Dependencies such as sled take long to compile, so keep them for the next comparison.
+        let builds = yours.failures().join("compare");
+        fs::create_dir_all(&builds)?;
+        symlink(builds, directory.join("target"))?;
+        ours.build()
     }
 
     fn describe(&self) -> String {
@@ -164,6 +178,19 @@ impl Load {
             self.lesson,
             count / WRITES_PER_KEY
         )
+    }
+
+    /// Returns the section for the learner's README.
+    fn to_markdown(&self, [(_, yours), (_, ours)]: &Results<'_>) -> String {
+        let mut text = format!(
+            "## Benchmark\n{}\n`lesson compare` measured both programs on my machine.\n\n\
+             | | Mine | The course's solution |\n|---|--:|--:|",
+            self.describe()
+        );
+        for (index, (_, heading)) in MEASURES.iter().enumerate() {
+            text += &format!("\n| {heading} | {:.0} | {:.0} |", yours[index], ours[index]);
+        }
+        text
     }
 
     fn to_json(&self, results: &Results<'_>) -> Value {

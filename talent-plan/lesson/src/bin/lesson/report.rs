@@ -45,7 +45,7 @@ pub(crate) fn run() -> Result<ExitCode, Error> {
 
     let projects = match current.portfolio()? {
         Some(portfolio) => {
-            findings.add_files(&top, &portfolio.outline.files(portfolio.language())?);
+            findings.add_files(&top, &portfolio.files()?);
             portfolio.projects()?
         }
         None => vec![current],

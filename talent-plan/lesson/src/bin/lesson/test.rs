@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use lesson::project::{DONE, NO_LANGUAGE, Project};
 use lesson::run::{self, Report};
-use lesson::{Error, Hint, Lesson, Program, Series, Stage, course, lessons};
+use lesson::{Error, Hint, Lesson, Program, Series, Stage, course, lessons, readme};
 
 use crate::hint;
 
@@ -136,8 +136,9 @@ impl Changes {
                 .is_some_and(|extension| CODE_EXTENSIONS.iter().any(|code| extension == *code))
         };
         let has_changed = |path: &&PathBuf| match (before.get(*path), after.get(*path)) {
-            // This tool writes lesson.toml.
-            (Some(old), Some(new)) => old != new && !path.ends_with("lesson.toml"),
+            // This tool writes both files.
+            _ if path.ends_with("lesson.toml") || path.ends_with(readme::FILE) => false,
+            (Some(old), Some(new)) => old != new,
             // A build may create or delete a log with another name in each run.
             _ => is_code(path),
         };
@@ -201,6 +202,9 @@ fn test_project(
             (None, None) => project.save_progress(lesson.name, DONE)?,
         }
         if first.is_none() {
+            if let Some(portfolio) = project.portfolio()? {
+                portfolio.describe_finished()?;
+            }
             advice = Some(what_comes_next(lesson, &project)?);
         }
     }

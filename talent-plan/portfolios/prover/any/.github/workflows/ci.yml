@@ -28,8 +28,5 @@ jobs:
       - name: Run the stages
         run: lesson report >> "$GITHUB_STEP_SUMMARY"
 
-      - name: Run the demo, once its lesson is finished
-        run: |
-          if grep -qs '^stage = "done"' pairing/lesson.toml && [ -d password ]; then
-            bash demo.sh
-          fi
+      - name: Run the demo
+        run: bash demo.sh

@@ -1,15 +1,12 @@
 #!/usr/bin/env bash
-# Starts three nodes, and kills their leader while redis-cli uses them. Run it as `bash demo.sh`.
+# Starts three nodes, and kills their leader while redis-cli uses them. Its argument is the lab:
+# cluster or transactions.
 set -euo pipefail
-cd "$(dirname "$0")"
+cd "$(dirname "$0")/.."
 
 fail() {
     echo "error: $*" >&2
     exit 1
-}
-
-is_finished() {
-    grep -qs '^stage = "done"' "$1/lesson.toml"
 }
 
 # Processes 1 to 3 are the nodes, and process 4 is the coordinator.
@@ -132,21 +129,11 @@ show_transactions() {
 
 command -v cargo >/dev/null || fail "cargo is missing; install Rust from https://rustup.rs"
 command -v redis-cli >/dev/null || fail "redis-cli is missing; run 'sudo apt install redis-tools'"
-is_finished cluster || fail "the lab 'cluster' is not finished; 'lesson list' shows your next lesson"
 
 data=$(mktemp -d)
 trap 'stop "${!pids[@]}"; rm -rf "$data"' EXIT
 
-for lab in cluster transactions; do
-    if ! is_finished $lab; then
-        echo "Finish the lab '$lab' to see the second part."
-        break
-    fi
-
-    program=my-$lab
-    cargo build --quiet --target-dir target --package $program
-    choose_ports
-    show_$lab
-    stop "${!pids[@]}"
-    echo
-done
+program=my-$1
+cargo build --quiet --target-dir target --package "$program"
+choose_ports
+"show_$1"
