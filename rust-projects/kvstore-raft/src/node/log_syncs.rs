@@ -60,6 +60,11 @@ impl LogSyncs {
         self.threads.request(entries);
     }
 
+    /// Returns true if a sync takes long enough that work can overlap with it.
+    pub(super) fn are_slow(&self) -> bool {
+        self.threads.is_disk_slow()
+    }
+
     /// Returns the last write that has become durable since the last call.
     pub(super) fn take_durable(&mut self) -> raft_log::Result<Option<WriteNumber>> {
         let mut shared = self.shared.lock();

@@ -1,6 +1,7 @@
 //! The running node: a thread that owns the replica and its log, and the connections to other
 //! nodes.
 
+mod announcements;
 mod arrivals;
 pub(crate) mod cluster_state;
 mod events;

@@ -24,6 +24,7 @@ use replica::{
 use resp_server::StorageMetrics;
 use tokio::sync::oneshot;
 
+use super::announcements::Announcements;
 use super::cluster_state::{Leadership, Shared, TikvClock};
 use super::events::Observer;
 use super::gathered::Gathered;
@@ -52,9 +53,6 @@ const MAX_WAIT: Duration = Duration::from_millis(100);
 /// Time for which writes to the log wait for disk space, which a purge may free. Then the replica
 /// restarts without them.
 const MAX_UNWRITTEN_TIME: Duration = Duration::from_secs(2);
-/// Size of the largest entry that wakes blocked clients before its commit, in bytes. It is decoded
-/// once more for that.
-const MAX_ANNOUNCED_BYTES: usize = 1 << 20;
 /// The node warns if its disk has room for less than this number of bytes.
 const LITTLE_HEADROOM: u64 = 1 << 20;
 
@@ -137,6 +135,7 @@ pub(crate) struct Node {
     inbox: NodeHandle,
     incoming: Arc<RequestReceiver>,
     clients: HashMap<Client, WaitingClient>,
+    announcements: Announcements,
     workers: Workers,
     started: Instant,
     observer: Observer,
@@ -188,6 +187,7 @@ impl Node {
             inbox,
             incoming,
             clients: HashMap::new(),
+            announcements: Announcements::default(),
             started,
             leadership: Leadership::default(),
             actions: Vec::new(),
@@ -245,6 +245,9 @@ impl Node {
             }
 
             self.execute()?;
+            if let Some(client) = self.announcements.ask(|| self.inbox.new_id()) {
+                self.step(Event::ConfirmLeadership(client))?;
+            }
             self.handle_actions()?;
         }
     }
@@ -406,6 +409,10 @@ impl Node {
                     self.inbox.metrics().commit.observe(proposed.elapsed());
                 }
                 waiting.responder.send(answer);
+            } else if let Some(clients) = self.inbox.redis_clients().get() {
+                let applied = self.replica.machine().applied().index;
+                let changes = self.announcements.confirmed(client, &answer, applied);
+                clients.waiters().announce(&changes);
             }
         }
     }
@@ -514,7 +521,7 @@ impl Node {
 
     /// Tells the Redis clients about the applied changes and the new entries, and passes on the
     /// messages.
-    fn report_applied(&self, actions: &mut Actions) {
+    fn report_applied(&mut self, actions: &mut Actions) {
         let changes = std::mem::take(&mut actions.applied);
         let broadcasts = std::mem::take(&mut actions.broadcasts);
         if let Some(clients) = self.inbox.redis_clients().get() {
@@ -527,15 +534,13 @@ impl Node {
                 }
             }
 
-            // A follower whose disk stalls would not learn that its pop is committed.
+            // A follower whose disk stalls would not learn that its pop is committed. On a fast
+            // disk, the commit comes as soon as the confirmation would.
             let waiters = clients.waiters();
-            if !waiters.exist() || !self.replica.is_leader() {
-                return;
-            }
-            let entries = actions.write.iter().flat_map(|write| &write.entries);
-            let announced = entries.filter(|it| it.size() <= MAX_ANNOUNCED_BYTES);
-            for changes in announced.filter_map(replica::changes_of) {
-                waiters.announce(changes.ops());
+            if waiters.exist() && self.replica.is_leader() && self.syncs.are_slow() {
+                for entry in actions.write.iter().flat_map(|write| &write.entries) {
+                    self.announcements.add(entry, waiters);
+                }
             }
         }
     }

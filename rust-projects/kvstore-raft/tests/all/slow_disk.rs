@@ -204,3 +204,45 @@ fn job_is_not_lost_if_the_follower_of_a_waiting_worker_hangs() {
     assert!(!matches!(popped.join().unwrap(), Ok(Reply::Array(_))));
     assert_eq!(cluster.ask(healthy, &["LLEN", "jobs"]), pushed);
 }
+
+#[test]
+#[ignore = "needs strace"]
+fn leader_without_a_majority_pops_no_job() {
+    if !can_trace() {
+        return;
+    }
+    let mut cluster = start_cluster(3, "");
+    assert_eq!(cluster.ask(1, &["SET", "key", "value"]), Reply::OK);
+    let leader = cluster.leader();
+    let followers = [leader % 3 + 1, (leader + 1) % 3 + 1];
+
+    // Only a leader with a slow disk wakes its workers before the commit.
+    let _strace = delay(cluster.pid(leader), "fdatasync", Duration::from_millis(4));
+    for _ in 0..100 {
+        cluster.ask(leader, &["INCR", "writes"]);
+    }
+    let mut worker = connect(cluster.port(leader));
+    worker.send(&[b"BLPOP", b"jobs", b"0"]).unwrap();
+    worker.flush().unwrap();
+    wait_until("the worker blocks", || {
+        info_number(cluster.port(leader), "blocked_clients") == 1
+    });
+
+    for id in followers {
+        assert!(cluster.node(id).pause());
+    }
+    let push = b"redis.call('RPUSH', 'jobs', 'job'); redis.call('RPUSH', 'pushed', 'job')";
+    let reply = connect(cluster.port(leader)).call(&[b"EVAL", push, b"0"]);
+    assert!(matches!(reply, Ok(Reply::Error(_)) | Err(_)), "{reply:?}");
+    drop(worker);
+    wait_until("the worker has gone", || {
+        info_number(cluster.port(leader), "blocked_clients") == 0
+    });
+
+    for id in followers {
+        assert!(cluster.node(id).resume());
+    }
+    assert_eq!(cluster.ask(leader, &["SET", "key", "again"]), Reply::OK);
+    let [jobs, pushed] = ["jobs", "pushed"].map(|key| cluster.ask(leader, &["LLEN", key]));
+    assert_eq!(jobs, pushed);
+}

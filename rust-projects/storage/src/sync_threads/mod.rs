@@ -79,6 +79,12 @@ impl SyncThreads {
         }
     }
 
+    /// Returns true if the recent syncs took so long that overlapping them is worthwhile.
+    pub fn is_disk_slow(&self) -> bool {
+        let schedule = self.shared.schedule.lock();
+        schedule.as_ref().is_some_and(Schedule::is_disk_slow)
+    }
+
     /// Waits for the running syncs, and starts no further ones.
     pub fn stop(&self) {
         *self.shared.schedule.lock() = None;

@@ -120,6 +120,10 @@ impl Schedule {
         });
     }
 
+    pub(super) fn is_disk_slow(&self) -> bool {
+        self.lone >= 2 * MIN_INTERVAL
+    }
+
     fn measure(&mut self, sync: Running, now: Duration) {
         let took = now - sync.began;
         if sync.is_lone {
@@ -139,7 +143,7 @@ impl Schedule {
             self.serial_until = now + PROBE_INTERVAL;
         }
         let is_measured = self.lone_samples == SAMPLES && now < self.last_lone + PROBE_INTERVAL;
-        self.overlaps = is_measured && self.lone >= 2 * MIN_INTERVAL && now >= self.serial_until;
+        self.overlaps = is_measured && self.is_disk_slow() && now >= self.serial_until;
     }
 }
 

@@ -74,12 +74,23 @@ impl Waiters {
         self.exist.load(Relaxed)
     }
 
+    /// Returns true if `change` has an element for a waiting client.
+    pub fn can_serve(&self, change: &Op) -> bool {
+        let Op::Put { key, .. } = change else {
+            return false;
+        };
+
+        let lists = self.lists.lock();
+        let mut of_key = lists.get(key).into_iter().flatten();
+        of_key.any(|list| list.queue.available_after(change) > Some(0))
+    }
+
     /// Wakes the clients for which `changes` have an element, before these are committed. Writes
     /// must see the changes, so that the commit of an attempt can overlap with theirs.
     pub fn announce(&self, changes: &[Op]) {
         let mut lists = self.lists.lock();
         for change in changes {
-            let (Op::Put { key, .. } | Op::Delete { key }) = change else {
+            let Op::Put { key, .. } = change else {
                 continue;
             };
             for list in lists.get_mut(key).into_iter().flatten() {
