@@ -2,14 +2,16 @@
 
 use std::sync::LazyLock;
 
-#[cfg(target_arch = "x86_64")]
-use crate::avx512::Ifma;
 use crate::lanes::Engine;
 #[cfg(target_arch = "x86_64")]
-use crate::lanes::simd::{Avx2, Avx512};
+use crate::lanes::simd::{Avx2, Avx512, Ifma};
 
 /// The environment variable that names a [`Backend`], for measurements.
 pub const VARIABLE: &str = "KEYPROOF_ARITHMETIC";
+
+/// False in a debug build, where each backend adds much compile time and speed matters less.
+#[cfg(target_arch = "x86_64")]
+const HAS_AVX512: bool = cfg!(any(test, not(debug_assertions)));
 
 /// An implementation of the arithmetic. All give the same results.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,14 +28,14 @@ pub enum Backend {
     /// Eight lanes of 29-bit limbs.
     #[cfg(target_arch = "x86_64")]
     Avx512(Avx512),
-    /// Like `Avx512`, but points are added in eight lanes of 52-bit limbs.
+    /// Eight lanes of 52-bit limbs.
     #[cfg(target_arch = "x86_64")]
-    Ifma(Avx512, Ifma),
+    Ifma(Ifma),
 }
 
 /// The error for a value of [`VARIABLE`] that names no backend of this processor.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{VARIABLE} names no arithmetic of this processor: unset it, or choose from {0}")]
+#[error("{VARIABLE} names no arithmetic of this build and processor: unset it, or choose from {0}")]
 pub struct UnknownBackend(String);
 
 /// A computation for any [`Engine`].
@@ -59,9 +61,9 @@ impl Backend {
             #[cfg(target_arch = "x86_64")]
             Avx2::detect().map(Self::Avx2),
             #[cfg(target_arch = "x86_64")]
-            Avx512::detect().map(Self::Avx512),
+            Avx512::detect().filter(|_| HAS_AVX512).map(Self::Avx512),
             #[cfg(target_arch = "x86_64")]
-            Avx512::detect().and_then(|avx512| Some(Self::Ifma(avx512, Ifma::detect()?))),
+            Ifma::detect().filter(|_| HAS_AVX512).map(Self::Ifma),
         ];
         backends.into_iter().flatten().collect()
     }
@@ -116,7 +118,7 @@ impl Backend {
             #[cfg(target_arch = "x86_64")]
             Self::Avx512(_) => "avx512",
             #[cfg(target_arch = "x86_64")]
-            Self::Ifma(..) => "ifma",
+            Self::Ifma(_) => "ifma",
         }
     }
 
@@ -130,7 +132,13 @@ impl Backend {
             #[cfg(target_arch = "x86_64")]
             Self::Avx2(avx2) => avx2.run(job),
             #[cfg(target_arch = "x86_64")]
-            Self::Avx512(avx512) | Self::Ifma(avx512, _) => avx512.run(job),
+            Self::Avx512(_) | Self::Ifma(_) if const { !HAS_AVX512 } => {
+                unreachable!("they are not available")
+            }
+            #[cfg(target_arch = "x86_64")]
+            Self::Avx512(avx512) => avx512.run(job),
+            #[cfg(target_arch = "x86_64")]
+            Self::Ifma(ifma) => ifma.run(job),
         }
     }
 }

@@ -1,10 +1,9 @@
 //! The operations on many points of G1 or G2.
 
+use ark_ec::CurveConfig;
 use ark_ec::scalar_mul::glv::GLVConfig;
 use ark_ec::short_weierstrass::Affine;
 
-#[cfg(target_arch = "x86_64")]
-use crate::avx512::Accelerated;
 use crate::backend::Backend;
 use crate::encoding::{self, Encoded};
 use crate::lanes::Coordinate;
@@ -43,10 +42,10 @@ pub trait Group: GLVConfig<ScalarField: ScalarField, BaseField: Encoded> {
 }
 
 /// A curve `y^2 = x^3 + b` whose points every backend can add.
-#[cfg(target_arch = "x86_64")]
-pub(crate) trait LaneGroup: Group<BaseField: Coordinate> + Accelerated {}
-#[cfg(not(target_arch = "x86_64"))]
 pub(crate) trait LaneGroup: Group<BaseField: Coordinate> {}
+
+/// The lanes in which the engine `E` holds the coordinates of the group `P`.
+pub(crate) type LanesOf<P, E> = <<P as CurveConfig>::BaseField as Coordinate>::Lanes<E>;
 
 macro_rules! group {
     ($config:ty, $smallest_factor:expr) => {

@@ -10,12 +10,8 @@
 //!          lanes                            a field element in each lane of a vector
 //!          backend                          chooses the vector at run time
 //! ```
-//!
-//! With AVX-512 IFMA, the module `avx512` adds the points of BN254 instead of `affine`.
 
 mod affine;
-#[cfg(target_arch = "x86_64")]
-mod avx512;
 pub mod backend;
 mod curve;
 pub mod encoding;

@@ -188,7 +188,7 @@ impl<L: Lanes<Field: Arithmetic>> Batch<L> {
         let product = L::Vector::run(
             #[inline(always)]
             || {
-                // The product of all denominators so far is (1.2 p, load 1).
+                // The product of all denominators so far is (1.4 p, load 1).
                 let mut products = [L::splat(&one); 2];
                 let [mut product, mut next] = products.each_mut();
                 let mut numerator = L::zero();
@@ -221,12 +221,12 @@ fn unpack<'a, L: Lanes>(signed: impl Fn(usize) -> (&'a Point<L>, bool)) -> (L, L
 }
 
 /// Divides the slopes, and moves each sum to the third point on its line, mirrored. `product` is
-/// that of all denominators. The new coordinates are `(2.21 p, load 1)`.
+/// that of all denominators. The new coordinates are `(2.41 p, load 1)`.
 fn finish_step<L: Lanes<Field: Arithmetic>>(blocks: &mut [Block<L>], product: &L) {
     L::Vector::run(
         #[inline(always)]
         || {
-            // Going backwards, `inverse` is -1 over the denominators that remain: (1.2 p, load 1).
+            // Going backwards, `inverse` is -1 over the denominators that remain: (1.4 p, load 1).
             let mut inverses = [negative_inverse(product); 2];
             let [mut inverse, mut next] = inverses.each_mut();
             let mut slope = L::zero();
@@ -243,7 +243,7 @@ fn finish_step<L: Lanes<Field: Arithmetic>>(blocks: &mut [Block<L>], product: &L
                 let both = negative_x.add(&negative_x).sub::<6, 3>(&block.denominator);
                 block.x.set_square(&slope, Some(&both));
 
-                // y = slope (x - x1) - y1, because `slope` is negated. x - x1 is (5.3 p, load 3).
+                // y = slope (x - x1) - y1, because `slope` is negated. x - x1 is (5.5 p, load 3).
                 let run = block.x.add(&negative_x);
                 let negative_y = L::zero().sub::<3, 1>(&block.y);
                 block.y.set_product(&run, &slope, Some(&negative_y));
@@ -279,7 +279,7 @@ fn minus_half<F: Field>() -> F {
 }
 
 impl<L: Lanes> Block<L> {
-    /// Returns the tangent's slope as 3 x^2 of `(3.6 p, load 3)` and 2 y of `(5 p, load 2)`.
+    /// Returns the tangent's slope as 3 x^2 of `(4.2 p, load 3)` and 2 y of `(5 p, load 2)`.
     #[inline(always)]
     fn tangent(&self) -> (L, L) {
         let mut square = L::zero();

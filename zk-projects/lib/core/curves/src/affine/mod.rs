@@ -6,9 +6,9 @@ use ark_ec::AffineRepr;
 use ark_ec::short_weierstrass::{Affine, SWCurveConfig};
 
 use crate::backend::{Backend, Job};
-use crate::group::LaneGroup;
+use crate::group::{LaneGroup, LanesOf};
 use crate::lanes::simd::{MAX_LANES, Simd};
-use crate::lanes::{Coordinate, Engine, Lanes};
+use crate::lanes::{Engine, Lanes};
 use crate::parallel;
 
 pub(crate) use batch::{Batch, Reference};
@@ -127,7 +127,7 @@ impl<P: LaneGroup> Job for CurveCheck<'_, P> {
     fn run<E: Engine>(self) -> bool {
         let mut finite = Vec::with_capacity(self.0.len());
         finite.extend(self.0.iter().filter(|point| !point.is_zero()));
-        satisfy_equation::<P, <P::BaseField as Coordinate>::Lanes<E>>(&finite)
+        satisfy_equation::<P, LanesOf<P, E>>(&finite)
     }
 }
 
@@ -146,7 +146,7 @@ fn satisfy_equation<P: LaneGroup, L: Lanes<Field = P::BaseField>>(points: &[&Aff
                 square.set_square(&x, None);
                 cube.set_product(&square, &x, None);
                 square.set_square(&y, None);
-                // The difference is (4.3 p, load 4).
+                // The difference is (4.5 p, load 4).
                 valid = valid.and(cube.add(&b).sub::<2, 1>(&square).zero_lanes());
             }
             !valid.xor(L::Vector::splat(u64::MAX)).any()

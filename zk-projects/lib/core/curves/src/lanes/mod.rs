@@ -5,7 +5,7 @@
 //!
 //! | type | an element is | for |
 //! |---|---|---|
-//! | [`Limbs`] | limbs of 29 bits (28 for the coordinates of BLS12-381), with one limb of each element in a vector | AVX2, AVX-512, and WebAssembly with one lane |
+//! | [`Limbs`] | limbs of 29 bits (28 for the coordinates of BLS12-381, and 52 with IFMA), with one limb of each element in a vector | AVX2, AVX-512, IFMA, and WebAssembly with one lane |
 //! | [`Plain`] | words of 64 bits, as in arkworks, in one lane | all other processors |
 //! | [`Complex`] | a pair of the above | the coordinates of G2 |
 //!
@@ -80,10 +80,10 @@ pub(crate) trait Lanes: Copy + Send + Sync + 'static {
     fn reduce(&self) -> Self;
 
     /// Sets `self` to `a b + plus`. Takes `a` of `(9 p, load 6)`, `b` of `(1.5 p, load 1)`, and
-    /// `plus` as for [`Self::reduce`]. The result is `(1.2 p, load 1)`, and 1.01 p more with
+    /// `plus` as for [`Self::reduce`]. The result is `(1.4 p, load 1)`, and 1.01 p more with
     /// `plus`.
     ///
-    /// In a prime field, `a` may be up to 64 p. The result is then below `a b / 69 p + 1.001 p`.
+    /// In a prime field, `a` may be up to 64 p, and the result is below `a b / 69 p + 1.001 p`.
     fn set_product(&mut self, a: &Self, b: &Self, plus: Option<&Self>);
     /// Like [`Self::set_product`], for `a^2 + plus`. Takes `a` of `(2.5 p, load 1)`.
     fn set_square(&mut self, a: &Self, plus: Option<&Self>);
@@ -121,7 +121,7 @@ pub(crate) trait PrimeLanes: Lanes {
     /// All lanes in less memory.
     type Compact: Copy + Send + Sync;
 
-    /// Returns the same value with a load just above 1. Takes load 8.
+    /// Returns the same value with a load of at most just above 1. Takes load 8.
     fn carry(&self) -> Self;
     /// Returns the element of the lane `source(lane)` in each lane.
     fn shuffle(&self, source: impl Fn(usize) -> usize) -> Self;
@@ -155,13 +155,26 @@ impl<S: Simd> Engine for S {
     type Lanes<F: Prime> = F::Limbs<S>;
 }
 
+/// The engine for a vector that multiplies numbers of 52 bits.
+#[cfg(target_arch = "x86_64")]
+pub(crate) struct Wide<S>(S);
+
+#[cfg(target_arch = "x86_64")]
+impl<S: Simd> Engine for Wide<S> {
+    type Lanes<F: Prime> = F::WideLimbs<S>;
+}
+
 /// A prime field, with its choice of limbs.
 pub(crate) trait Prime: Arithmetic {
     type Limbs<S: Simd>: PrimeLanes<Field = Self>;
+    #[cfg(target_arch = "x86_64")]
+    type WideLimbs<S: Simd>: PrimeLanes<Field = Self>;
 }
 
 impl<M: MontConfig<4>> Prime for Fp256<MontBackend<M, 4>> {
     type Limbs<S: Simd> = Limbs<S, M, 4, 9, 29>;
+    #[cfg(target_arch = "x86_64")]
+    type WideLimbs<S: Simd> = Limbs<S, M, 4, 5, 52>;
 }
 
 #[cfg(not(target_family = "wasm"))]
@@ -171,6 +184,8 @@ impl<M: MontConfig<6>> Prime for ark_ff::Fp384<MontBackend<M, 6>> {
     /// Vectors of this many limbs would add minutes to a debug build.
     #[cfg(all(debug_assertions, not(test)))]
     type Limbs<S: Simd> = plain::Plain<Self>;
+    #[cfg(target_arch = "x86_64")]
+    type WideLimbs<S: Simd> = Limbs<S, M, 6, 8, 52>;
 }
 
 /// The field of a curve's coordinates.

@@ -22,7 +22,8 @@ impl<S: Simd, M: MontConfig<W>, const W: usize, const L: usize, const BITS: usiz
         let p = BigUint::from(M::MODULUS);
         let limit = &p * bound / 100_u32;
         let split = |number: &BigUint| -> [u64; L] {
-            let limb = |at: usize| (number >> (at * BITS)) % (1_u64 << BITS);
+            let bound = |at: usize| if at < L - 1 { 1 << BITS } else { u64::MAX };
+            let limb = |at: usize| (number >> (at * BITS)) % bound(at);
             std::array::from_fn(|at| limb(at).try_into().unwrap())
         };
 
@@ -83,7 +84,6 @@ impl<S: Simd, M: MontConfig<W>, const W: usize, const L: usize, const BITS: usiz
             let x = Self::elements(&a);
             Self::check(&a.reduce(), (101, 1), |lane| x[lane]);
             Self::check(&a.carry(), (6400, 2), |lane| x[lane]);
-            Self::check(&Limbs::expand(&a.compact()), (6400, 8), |lane| x[lane]);
             Self::check(&a.shuffle(|at| at / 2), (6400, 8), |at| x[at / 2]);
             let zeros = x.iter().map(|x| u64::from(*x == 0.into()).wrapping_neg());
             assert!(zeros.eq(a.zero_lanes().words()[..S::LANES].iter().copied()));
@@ -128,6 +128,14 @@ impl<S: Simd, M: MontConfig<W>, const W: usize, const L: usize, const BITS: usiz
         }
     }
 
+    /// Checks the operation that only scalars need.
+    fn check_compact() {
+        for a in Self::samples(6400, 8) {
+            let x = Self::elements(&a);
+            Self::check(&Limbs::expand(&a.compact()), (6400, 8), |lane| x[lane]);
+        }
+    }
+
     /// Checks the operations that only coordinates need.
     fn check_coordinates() {
         for b in Self::samples(1190, 5) {
@@ -152,8 +160,8 @@ impl<S: Simd, M: MontConfig<W>, const W: usize, const L: usize, const BITS: usiz
 
                 let mut square = [*a; 2];
                 Limbs::complex_square(&mut square, &[*a, *b], None);
-                Self::check(&square[0], (120, 1), |at| x[at].square() - y[at].square());
-                Self::check(&square[1], (120, 1), |at| (x[at] + x[at]) * y[at]);
+                Self::check(&square[0], (140, 1), |at| x[at].square() - y[at].square());
+                Self::check(&square[1], (140, 1), |at| (x[at] + x[at]) * y[at]);
             }
         }
 
@@ -166,8 +174,8 @@ impl<S: Simd, M: MontConfig<W>, const W: usize, const L: usize, const BITS: usiz
                 let [w, x, y, z] = [a, c, b, d].map(Self::elements);
                 let mut product = [*a; 2];
                 Limbs::complex_product(&mut product, &[*a, *c], &[*b, *d], None);
-                Self::check(&product[0], (120, 1), |at| w[at] * y[at] - x[at] * z[at]);
-                Self::check(&product[1], (120, 1), |at| w[at] * z[at] + x[at] * y[at]);
+                Self::check(&product[0], (140, 1), |at| w[at] * y[at] - x[at] * z[at]);
+                Self::check(&product[1], (140, 1), |at| w[at] * z[at] + x[at] * y[at]);
             }
         }
     }
@@ -181,15 +189,27 @@ impl Job for Bounds {
     fn run<E: Engine>(self) {
         type Vector<E> = <<E as Engine>::Lanes<Fq> as Lanes>::Vector;
         macro_rules! check {
-            ($($field:ty, $words:literal, $limbs:literal, $bits:literal: $($check:ident)*;)*) => {$($(
+            ($($field:ty, $words:literal, $limbs:literal, $bits:literal: $check:ident;)*) => {$(
+                Probe::<Vector<E>, $field, $words, $limbs, $bits>::check_single_operands();
+                Probe::<Vector<E>, $field, $words, $limbs, $bits>::check_products();
                 Probe::<Vector<E>, $field, $words, $limbs, $bits>::$check();
-            )*)*};
+            )*};
         }
-        check! {
-            FqConfig, 4, 9, 29: check_single_operands check_products check_coordinates;
-            FrConfig, 4, 9, 29: check_single_operands check_products;
-            ark_bls12_381::FqConfig, 6, 14, 28: check_single_operands check_products check_coordinates;
-            ark_bls12_381::FrConfig, 4, 9, 29: check_single_operands check_products;
+
+        if const { size_of::<E::Lanes<Fq>>() == 5 * size_of::<Vector<E>>() } {
+            check! {
+                FqConfig, 4, 5, 52: check_coordinates;
+                FrConfig, 4, 5, 52: check_compact;
+                ark_bls12_381::FqConfig, 6, 8, 52: check_coordinates;
+                ark_bls12_381::FrConfig, 4, 5, 52: check_compact;
+            }
+        } else {
+            check! {
+                FqConfig, 4, 9, 29: check_coordinates;
+                FrConfig, 4, 9, 29: check_compact;
+                ark_bls12_381::FqConfig, 6, 14, 28: check_coordinates;
+                ark_bls12_381::FrConfig, 4, 9, 29: check_compact;
+            }
         }
     }
 }

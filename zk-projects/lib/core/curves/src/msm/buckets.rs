@@ -4,9 +4,12 @@
 use ark_ec::AdditiveGroup;
 use ark_ec::short_weierstrass::{Affine, Projective, SWCurveConfig};
 
-use super::groups::{Adder, Groups, Span};
+use super::add_groups;
+use super::groups::{Groups, Span};
 use super::windows::Window;
-use crate::affine::{POINTS_PER_TASK, Reference};
+use crate::affine::{POINTS_PER_TASK, Point, Reference};
+use crate::field::Arithmetic;
+use crate::lanes::Lanes;
 use crate::{Wiped, parallel};
 
 /// Number of buckets that fill several batches of additions. Narrower windows share a task.
@@ -59,27 +62,26 @@ impl<P: SWCurveConfig> WindowSum<P> {
     }
 }
 
-pub(super) struct BucketsOf<A: Adder> {
-    adder: A,
-    tasks: Vec<Task<A>>,
+pub(super) struct BucketsOf<L: Lanes> {
+    tasks: Vec<Task<L>>,
     /// The points of the last piece, whose memory the next piece reuses. They are a secret: if the
     /// scalars are bits, these are the points of the ones.
-    points: Wiped<A::Point>,
+    points: Wiped<Point<L>>,
 }
 
 /// Neighbouring windows, which one thread processes together.
-struct Task<A: Adder> {
+struct Task<L: Lanes> {
     /// The number of the first window.
     first: usize,
     windows: Vec<Window>,
     /// The sum of each bucket, one window after the other. Empty until a point is added.
-    sums: Wiped<A::Point>,
+    sums: Wiped<Point<L>>,
 }
 
-impl<A: Adder> BucketsOf<A> {
-    pub(super) fn new(adder: A, windows: &[Window]) -> Self {
+impl<L: Lanes> BucketsOf<L> {
+    pub(super) fn new(windows: &[Window]) -> Self {
         let per_thread = count_buckets(windows).div_ceil(rayon::current_num_threads());
-        let mut tasks: Vec<Task<A>> = Vec::new();
+        let mut tasks: Vec<Task<L>> = Vec::new();
         for (first, &window) in windows.iter().enumerate() {
             match tasks.last_mut() {
                 Some(last) if count_buckets(&last.windows) < BUCKETS_PER_TASK.min(per_thread) => {
@@ -93,11 +95,7 @@ impl<A: Adder> BucketsOf<A> {
             }
         }
         let points = Wiped(Vec::new());
-        Self {
-            adder,
-            tasks,
-            points,
-        }
+        Self { tasks, points }
     }
 }
 
@@ -105,36 +103,39 @@ fn count_buckets(windows: &[Window]) -> usize {
     windows.iter().map(|window| window.buckets()).sum()
 }
 
-impl<A: Adder> Buckets<A::Curve> for BucketsOf<A> {
-    fn add(&mut self, points: &[Affine<A::Curve>], digits: &[Digits]) {
+impl<P: SWCurveConfig<BaseField = L::Field>, L: Lanes<Field: Arithmetic>> Buckets<P>
+    for BucketsOf<L>
+{
+    fn add(&mut self, points: &[Affine<P>], digits: &[Digits]) {
         let count = digits.iter().map(|digits| digits.indices.len()).sum();
         if self.points.len() < count {
-            self.points = Wiped(vec![A::INFINITY; count]);
+            self.points = Wiped(vec![Point::INFINITY; count]);
         }
         let chunks = self.points[..count].chunks_mut(POINTS_PER_TASK);
         parallel::map(chunks.zip(digits), |(chunk, Digits { indices, .. })| {
-            A::import(chunk, |at| &points[indices[at] as usize]);
+            Point::import(chunk, |at| &points[indices[at] as usize]);
         });
 
         parallel::map(&mut self.tasks, |task| {
             let groups = task.sort(digits);
-            task.sums.resize(count_buckets(&task.windows), A::INFINITY);
-            self.adder.add_groups(&self.points, &groups, &mut task.sums);
+            task.sums
+                .resize(count_buckets(&task.windows), Point::INFINITY);
+            add_groups(&self.points, &groups, &mut task.sums);
         });
     }
 
-    fn weigh(&self) -> Vec<WindowSum<A::Curve>> {
-        let sums = parallel::map(&self.tasks, |task| task.weigh(self.adder));
+    fn weigh(&self) -> Vec<WindowSum<P>> {
+        let sums = parallel::map(&self.tasks, Task::weigh);
         sums.into_iter().flatten().collect()
     }
 
-    fn sums(&self) -> Vec<Affine<A::Curve>> {
+    fn sums(&self) -> Vec<Affine<P>> {
         let tasks = self.tasks.iter();
-        tasks.flat_map(|task| A::export(&task.sums)).collect()
+        tasks.flat_map(|task| Point::export(&task.sums)).collect()
     }
 }
 
-impl<A: Adder> Task<A> {
+impl<L: Lanes<Field: Arithmetic>> Task<L> {
     /// Returns a group for each bucket. Bucket i gets the points with the digit i + 1, and the
     /// negatives of those with the digit -(i + 1).
     fn sort(&self, digits: &[Digits]) -> Groups {
@@ -179,9 +180,9 @@ impl<A: Adder> Task<A> {
     /// index, for each b. Write the sums as a square matrix: the lower bits of an index are its
     /// column, and the others its row. So it suffices to add up each column and each row, and then
     /// the few columns or rows with each bit.
-    fn weigh(&self, adder: A) -> Vec<WindowSum<A::Curve>> {
+    fn weigh<P: SWCurveConfig<BaseField = L::Field>>(&self) -> Vec<WindowSum<P>> {
         let most_lines = self.windows.iter().map(|window| 2 << (window.width / 2));
-        let mut lines = Lists::new(adder, &self.sums, most_lines.sum(), 2 * self.sums.len());
+        let mut lines = Lists::new(&self.sums, most_lines.sum(), 2 * self.sums.len());
         let mut bits = Vec::new();
         let mut first = 0;
         for window in &self.windows {
@@ -206,13 +207,13 @@ impl<A: Adder> Task<A> {
 
         let lines = lines.sums();
         let total = bits.iter().map(|(range, _)| range.len()).sum();
-        let mut totals = Lists::new(adder, &lines, bits.len(), total);
+        let mut totals = Lists::new(&lines, bits.len(), total);
         for (range, mask) in bits {
             let first = range.start;
             totals.push(range.filter(|line| (line - first) & mask == mask));
         }
 
-        let totals = Wiped(A::export(&totals.sums()));
+        let totals = Wiped(Point::export(&totals.sums()));
         let mut totals = totals.iter().copied();
         let weighed = |window: &Window| WindowSum {
             total: totals.next().expect("a total for each window"),
@@ -223,21 +224,19 @@ impl<A: Adder> Task<A> {
 }
 
 /// Lists of points to add up. A point may be infinity, or missing.
-struct Lists<'a, A: Adder> {
-    adder: A,
-    points: &'a [A::Point],
+struct Lists<'a, L: Lanes> {
+    points: &'a [Point<L>],
     is_finite: Wiped<bool>,
     groups: Groups,
     count: usize,
 }
 
-impl<'a, A: Adder> Lists<'a, A> {
+impl<'a, L: Lanes<Field: Arithmetic>> Lists<'a, L> {
     /// Creates room for `lists` lists with `total` points in all.
-    fn new(adder: A, points: &'a [A::Point], lists: usize, total: usize) -> Self {
+    fn new(points: &'a [Point<L>], lists: usize, total: usize) -> Self {
         Self {
-            adder,
             points,
-            is_finite: Wiped(points.iter().map(|point| !A::is_infinity(point)).collect()),
+            is_finite: Wiped(points.iter().map(|point| !point.is_infinity()).collect()),
             groups: Groups::with_capacity(lists, total),
             count: 0,
         }
@@ -250,9 +249,9 @@ impl<'a, A: Adder> Lists<'a, A> {
         self.count += 1;
     }
 
-    fn sums(self) -> Wiped<A::Point> {
-        let mut sums = Wiped(vec![A::INFINITY; self.count]);
-        self.adder.add_groups(self.points, &self.groups, &mut sums);
+    fn sums(self) -> Wiped<Point<L>> {
+        let mut sums = Wiped(vec![Point::INFINITY; self.count]);
+        add_groups(self.points, &self.groups, &mut sums);
         sums
     }
 }

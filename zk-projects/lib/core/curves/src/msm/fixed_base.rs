@@ -5,11 +5,11 @@ use ark_ec::short_weierstrass::{Affine, Projective};
 use ark_ec::{AdditiveGroup, AffineRepr, CurveGroup};
 use ark_ff::PrimeField;
 
-use super::Windows;
-use super::groups::{Adder, AdderJob, Groups, with_adder};
-use crate::affine::Reference;
-use crate::backend::Backend;
-use crate::group::LaneGroup;
+use super::{Groups, Windows, add_groups};
+use crate::affine::{Point, Reference};
+use crate::backend::{Backend, Job};
+use crate::group::{LaneGroup, LanesOf};
+use crate::lanes::{Engine, Lanes};
 use crate::parallel;
 use crate::scalar::Scalar;
 
@@ -28,7 +28,7 @@ pub(crate) fn multiples<P: LaneGroup>(
     if point.is_zero() {
         return vec![point; scalars.len()];
     }
-    with_adder(backend, Multiples { point, scalars })
+    backend.run(Multiples { point, scalars })
 }
 
 struct Multiples<'a, P: LaneGroup> {
@@ -36,16 +36,16 @@ struct Multiples<'a, P: LaneGroup> {
     scalars: &'a [P::ScalarField],
 }
 
-impl<P: LaneGroup> AdderJob<P> for Multiples<'_, P> {
+impl<P: LaneGroup> Job for Multiples<'_, P> {
     type Output = Vec<Affine<P>>;
 
-    fn run<A: Adder<Curve = P>>(self, adder: A) -> Vec<Affine<P>> {
+    fn run<E: Engine>(self) -> Vec<Affine<P>> {
         // A wider window means fewer additions for each scalar, but a larger table. A sum makes the
         // same trade, and a table entry costs about four times as much as a bucket.
         let planned = (self.scalars.len() / 4).clamp(1, MAX_PLANNED);
         let longest = Scalar(P::ScalarField::MODULUS_MINUS_ONE_DIV_TWO);
         let windows = Windows::for_scalars(&[&vec![longest; planned]]);
-        let table = table::<A>(self.point, &windows);
+        let table = table::<P, LanesOf<P, E>>(self.point, &windows);
 
         let products = |scalars: &[P::ScalarField]| {
             let mut groups =
@@ -63,16 +63,19 @@ impl<P: LaneGroup> AdderJob<P> for Multiples<'_, P> {
                 groups.push(target, entries);
             }
 
-            let mut sums = vec![A::INFINITY; scalars.len()];
-            adder.add_groups(&table, &groups, &mut sums);
-            A::export(&sums)
+            let mut sums = vec![Point::INFINITY; scalars.len()];
+            add_groups(&table, &groups, &mut sums);
+            Point::export(&sums)
         };
         parallel::map(self.scalars.chunks(CHUNK_SIZE), products).concat()
     }
 }
 
 /// Returns the rows of all windows, one after the other.
-fn table<A: Adder>(point: Affine<A::Curve>, windows: &Windows) -> Vec<A::Point> {
+fn table<P: LaneGroup, L: Lanes<Field = P::BaseField>>(
+    point: Affine<P>,
+    windows: &Windows,
+) -> Vec<Point<L>> {
     let doubled = std::iter::successors(Some(point.into_group()), |point| Some(point.double()));
     let doubled: Vec<_> = doubled.take(windows.end()).collect();
 
@@ -81,8 +84,8 @@ fn table<A: Adder>(point: Affine<A::Curve>, windows: &Windows) -> Vec<A::Point> 
         let multiples = std::iter::successors(Some(base.into_group()), |sum| Some(*sum + base));
         let multiples =
             Projective::normalize_batch(&Vec::from_iter(multiples.take(window.buckets())));
-        let mut row = vec![A::INFINITY; multiples.len()];
-        A::import(&mut row, |at| &multiples[at]);
+        let mut row = vec![Point::INFINITY; multiples.len()];
+        Point::import(&mut row, |at| &multiples[at]);
         row
     });
     rows.concat()

@@ -29,7 +29,7 @@
 
 mod buckets;
 mod fixed_base;
-pub(crate) mod groups;
+mod groups;
 mod runs;
 #[cfg(test)]
 mod tests;
@@ -37,20 +37,24 @@ mod windows;
 #[cfg(test)]
 mod wiping;
 
+use std::marker::PhantomData;
+
 use ark_ec::short_weierstrass::{Affine, Projective};
 use ark_ec::{AdditiveGroup, AffineRepr, CurveGroup};
 use ark_std::rand::RngCore;
 use rayon::prelude::*;
 
 use crate::affine::POINTS_PER_TASK;
-use crate::backend::Backend;
-use crate::group::LaneGroup;
+use crate::backend::{Backend, Job};
+use crate::group::{LaneGroup, LanesOf};
+use crate::lanes::Engine;
 use crate::scalar::Scalar;
 use crate::{Group, Wiped, parallel};
 use buckets::{Buckets, BucketsOf, Digits};
-use groups::{Adder, AdderJob, with_adder};
 
 pub(crate) use fixed_base::multiples;
+pub(crate) use groups::Groups;
+pub(crate) use runs::add_groups;
 pub use windows::Windows;
 
 /// Number of points that are sorted into the buckets at a time. A sum is slower if its points come
@@ -63,13 +67,15 @@ pub struct Sum<P: Group> {
     buckets: Box<dyn Buckets<P>>,
 }
 
-impl<P: LaneGroup> AdderJob<P> for Windows {
+struct EmptySum<P>(Windows, PhantomData<P>);
+
+impl<P: LaneGroup> Job for EmptySum<P> {
     type Output = Sum<P>;
 
-    fn run<A: Adder<Curve = P>>(self, adder: A) -> Sum<P> {
+    fn run<E: Engine>(self) -> Sum<P> {
         Sum {
-            buckets: Box::new(BucketsOf::new(adder, &self.all)),
-            windows: self,
+            buckets: Box::new(BucketsOf::<LanesOf<P, E>>::new(&self.0.all)),
+            windows: self.0,
         }
     }
 }
@@ -79,7 +85,7 @@ impl<P: Group> Sum<P> {
     where
         P: LaneGroup,
     {
-        with_adder(backend, windows)
+        backend.run(EmptySum(windows, PhantomData))
     }
 
     /// Adds the product of each point and its scalar, on all cores.

@@ -3,105 +3,68 @@
 //! Each lane gets a *run*: a group, or a part of a long one. The runs are sorted by their length,
 //! so that those of one [`Batch`] end at about the same step.
 
-use std::marker::PhantomData;
-
-use ark_ec::short_weierstrass::Affine;
-
-use super::groups::{Adder, Groups, Span};
+use super::groups::{Groups, Span};
 use crate::Wiped;
 use crate::affine::{Batch, Point, Reference};
 use crate::field::Arithmetic;
-use crate::group::LaneGroup;
 use crate::lanes::Lanes;
 
 /// The largest number of points in a run.
 const MAX_RUN: usize = 32;
 
-/// The adder for the curve `P`, whose coordinates are in the lanes `L`.
-pub(crate) struct InLanes<P, L>(PhantomData<fn() -> (P, L)>);
+/// Adds the points of each group to its sum. No reference is to infinity.
+pub(crate) fn add_groups<L: Lanes<Field: Arithmetic>>(
+    points: &[Point<L>],
+    groups: &Groups,
+    sums: &mut [Point<L>],
+) {
+    // Each step costs an inversion, and each cut costs a little too. This length balances them.
+    let limit = (groups.references.len().isqrt() / 10).clamp(2, MAX_RUN) as u32;
 
-impl<P, L> Default for InLanes<P, L> {
-    fn default() -> Self {
-        Self(PhantomData)
-    }
-}
-
-impl<P, L> Copy for InLanes<P, L> {}
-
-impl<P, L> Clone for InLanes<P, L> {
-    fn clone(&self) -> Self {
-        *self
-    }
-}
-
-impl<P: LaneGroup, L: Lanes<Field = P::BaseField>> Adder for InLanes<P, L> {
-    type Curve = P;
-    type Point = Point<L>;
-
-    const INFINITY: Point<L> = Point::INFINITY;
-
-    #[inline]
-    fn is_infinity(point: &Point<L>) -> bool {
-        point.is_infinity()
-    }
-
-    fn import<'a>(points: &mut [Point<L>], affine: impl Fn(usize) -> &'a Affine<P>) {
-        Point::import(points, affine);
-    }
-
-    fn export(points: &[Point<L>]) -> Vec<Affine<P>> {
-        Point::export(points)
-    }
-
-    fn add_groups(self, points: &[Point<L>], groups: &Groups, sums: &mut [Point<L>]) {
-        // Each step costs an inversion, and each cut costs a little too. This length balances them.
-        let limit = (groups.references.len().isqrt() / 10).clamp(2, MAX_RUN) as u32;
-
-        // The first run of a group goes to the group's sum, and each later one to a part.
-        let most_parts = groups.references.len() / limit as usize;
-        let mut runs = Wiped::with_capacity(groups.spans.len() + most_parts);
-        let mut long = Wiped::with_capacity(most_parts);
-        let mut parts = 0;
-        for &Span { start, len, target } in groups.spans.iter() {
-            let first = Span {
-                start,
-                len: len.min(limit),
-                target,
-            };
-            runs.push(Run::new(first, !sums[target as usize].is_infinity()));
-            if len > limit {
-                let first_part = parts;
-                for from in (start + limit..start + len).step_by(limit as usize) {
-                    let part = Span {
-                        start: from,
-                        len: limit.min(start + len - from),
-                        target: (sums.len() + parts) as u32,
-                    };
-                    runs.push(Run::new(part, false));
-                    parts += 1;
-                }
-                long.push((target as usize, first_part, parts));
+    // The first run of a group goes to the group's sum, and each later one to a part.
+    let most_parts = groups.references.len() / limit as usize;
+    let mut runs = Wiped::with_capacity(groups.spans.len() + most_parts);
+    let mut long = Wiped::with_capacity(most_parts);
+    let mut parts = 0;
+    for &Span { start, len, target } in groups.spans.iter() {
+        let first = Span {
+            start,
+            len: len.min(limit),
+            target,
+        };
+        runs.push(Run::new(first, !sums[target as usize].is_infinity()));
+        if len > limit {
+            let first_part = parts;
+            for from in (start + limit..start + len).step_by(limit as usize) {
+                let part = Span {
+                    start: from,
+                    len: limit.min(start + len - from),
+                    target: (sums.len() + parts) as u32,
+                };
+                runs.push(Run::new(part, false));
+                parts += 1;
             }
+            long.push((target as usize, first_part, parts));
         }
+    }
 
-        let mut parts = Wiped(vec![Point::INFINITY; parts]);
-        let runs = sorted(&runs);
-        let batches = runs.len().div_ceil(Batch::<L>::CAPACITY).max(1);
-        let width = runs.len().div_ceil(batches).next_multiple_of(L::LANES);
-        let mut batch = Batch::with_capacity(width);
-        for runs in runs.chunks(width.max(1)) {
-            let sums = [&mut *sums, &mut parts[..]];
-            add_runs(&mut batch, points, &groups.references, runs, sums);
-        }
+    let mut parts = Wiped(vec![Point::INFINITY; parts]);
+    let runs = sorted(&runs);
+    let batches = runs.len().div_ceil(Batch::<L>::CAPACITY).max(1);
+    let width = runs.len().div_ceil(batches).next_multiple_of(L::LANES);
+    let mut batch = Batch::with_capacity(width);
+    for runs in runs.chunks(width.max(1)) {
+        let sums = [&mut *sums, &mut parts[..]];
+        add_runs(&mut batch, points, &groups.references, runs, sums);
+    }
 
-        if !long.is_empty() {
-            let mut rest = Groups::with_capacity(long.len(), parts.len());
-            for &(target, first, end) in long.iter() {
-                let finite = (first..end).filter(|part| !parts[*part].is_infinity());
-                rest.push(target, finite.map(|part| Reference::new(part, false)));
-            }
-            self.add_groups(&parts, &rest, sums);
+    if !long.is_empty() {
+        let mut rest = Groups::with_capacity(long.len(), parts.len());
+        for &(target, first, end) in long.iter() {
+            let finite = (first..end).filter(|part| !parts[*part].is_infinity());
+            rest.push(target, finite.map(|part| Reference::new(part, false)));
         }
+        add_groups(&parts, &rest, sums);
     }
 }
 

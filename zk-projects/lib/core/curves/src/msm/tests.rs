@@ -1,4 +1,4 @@
-use ark_bn254::{Fr, g1, g2};
+use ark_bn254::{Fr, g1};
 use ark_ec::PrimeGroup;
 use ark_ff::{Field, UniformRand};
 use ark_std::rand::Rng;
@@ -76,27 +76,6 @@ fn sums_with_special_points_and_scalars_match_arkworks() {
         }
     }
     for_each_group!(check_curve);
-}
-
-#[test]
-#[cfg(target_arch = "x86_64")]
-fn sums_by_halving_match_arkworks() {
-    use crate::avx512::{Halving, OneByOne, Packed, PackedG1, PackedG2};
-
-    fn check_curve<P: LaneGroup, K: Packed<Curve = P>>() {
-        for count in [0, 1, 2, 3, 7, 65] {
-            let (points, scalars) = crowded::<P>(count, &mut ark_std::test_rng());
-            let integers = Scalar::from_elements(&scalars);
-            let windows = Windows::for_scalars(&[&integers]);
-            let mut sum = AdderJob::run(windows, Halving::<K, _>::new(OneByOne));
-            for (points, integers) in points.chunks(23).zip(integers.chunks(23)) {
-                sum.add(points, integers);
-            }
-            assert_eq!(sum.finish(), one_by_one(&points, &scalars), "{count}");
-        }
-    }
-    check_curve::<g1::Config, PackedG1>();
-    check_curve::<g2::Config, PackedG2>();
 }
 
 #[test]

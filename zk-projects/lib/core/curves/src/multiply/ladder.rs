@@ -15,8 +15,8 @@ use super::Factor;
 use crate::Wiped;
 use crate::affine::{Batch, Point, Reference};
 use crate::backend::Job;
-use crate::group::LaneGroup;
-use crate::lanes::{Coordinate, Engine, Lanes};
+use crate::group::{LaneGroup, LanesOf};
+use crate::lanes::{Engine, Lanes};
 
 /// Number of points that share their inversions, and whose multiples fit into the cache.
 pub(super) const CHUNK_SIZE: usize = 1 << 10;
@@ -33,7 +33,7 @@ impl<P: LaneGroup> Job for Products<'_, P> {
     type Output = Vec<Affine<P>>;
 
     fn run<E: Engine>(self) -> Vec<Affine<P>> {
-        products::<P, <P::BaseField as Coordinate>::Lanes<E>>(self.0)
+        products::<P, LanesOf<P, E>>(self.0)
     }
 }
 

@@ -21,10 +21,11 @@ use ark_ff::PrimeField;
 use rayon::prelude::*;
 use zeroize::Zeroize;
 
-use crate::affine::Reference;
-use crate::backend::Backend;
-use crate::group::LaneGroup;
-use crate::msm::groups::{Adder, AdderJob, Groups, with_adder};
+use crate::affine::{Point, Reference};
+use crate::backend::{Backend, Job};
+use crate::group::{LaneGroup, LanesOf};
+use crate::lanes::Engine;
+use crate::msm::{Groups, add_groups};
 use crate::{Group, Wiped, parallel};
 
 /// A scalar, split into k1 and k2 for GLV multiplication in G1 or G2.
@@ -94,26 +95,11 @@ pub(crate) fn products<C: LaneGroup>(
     });
 
     let sorted = Vec::from_iter(work.iter().map(|index| &pairs[*index]));
-    let computed = sorted_products(backend, &sorted);
+    let computed = in_parts(&sorted, |part| backend.run(ladder::Products(part)));
     for (index, product) in work.into_iter().zip(computed) {
         products[index] = product;
     }
     products
-}
-
-fn sorted_products<C: LaneGroup>(
-    backend: Backend,
-    pairs: &[&(Factor, Affine<C>)],
-) -> Vec<Affine<C>> {
-    #[cfg(target_arch = "x86_64")]
-    if let Backend::Ifma(_, ifma) = backend
-        && let Some(products) = C::wide_products(ifma, pairs)
-    {
-        return products;
-    }
-    in_parts(pairs, ladder::CHUNK_SIZE, |part| {
-        backend.run(ladder::Products(part))
-    })
 }
 
 /// Returns the sum and the difference of the two points of each pair.
@@ -121,26 +107,20 @@ pub(crate) fn sums_and_differences<C: LaneGroup>(
     backend: Backend,
     pairs: &[[Affine<C>; 2]],
 ) -> Vec<[Affine<C>; 2]> {
-    #[cfg(target_arch = "x86_64")]
-    if let Backend::Ifma(_, ifma) = backend
-        && let Some(results) = C::wide_sums_and_differences(ifma, pairs)
-    {
-        return results;
-    }
-    in_parts(pairs, ladder::CHUNK_SIZE, |pairs| {
-        with_adder(backend, SumsAndDifferences(pairs.as_flattened()))
+    in_parts(pairs, |pairs| {
+        backend.run(SumsAndDifferences(pairs.as_flattened()))
     })
 }
 
 /// The points of pairs, one pair after the other.
 struct SumsAndDifferences<'a, C: LaneGroup>(&'a [Affine<C>]);
 
-impl<C: LaneGroup> AdderJob<C> for SumsAndDifferences<'_, C> {
+impl<C: LaneGroup> Job for SumsAndDifferences<'_, C> {
     type Output = Vec<[Affine<C>; 2]>;
 
-    fn run<A: Adder<Curve = C>>(self, adder: A) -> Self::Output {
-        let mut points = vec![A::INFINITY; self.0.len()];
-        A::import(&mut points, |at| &self.0[at]);
+    fn run<E: Engine>(self) -> Self::Output {
+        let mut points = vec![Point::<LanesOf<C, E>>::INFINITY; self.0.len()];
+        Point::import(&mut points, |at| &self.0[at]);
 
         let mut groups = Groups::with_capacity(points.len(), 2 * points.len());
         for target in 0..points.len() {
@@ -149,23 +129,22 @@ impl<C: LaneGroup> AdderJob<C> for SumsAndDifferences<'_, C> {
             let finite = terms.filter(|(at, _)| !self.0[*at].is_zero());
             groups.push(target, finite.map(|(at, sign)| Reference::new(at, sign)));
         }
-        let mut sums = vec![A::INFINITY; points.len()];
-        adder.add_groups(&points, &groups, &mut sums);
-        A::export(&sums).as_chunks().0.to_vec()
+        let mut sums = vec![Point::INFINITY; points.len()];
+        add_groups(&points, &groups, &mut sums);
+        Point::export(&sums).as_chunks().0.to_vec()
     }
 }
 
-/// Splits the work into parts of at most `max_size` elements. Each thread gets the same number of
+/// Splits the work into parts that fit into the cache. Each thread gets the same number of
 /// parts of the same size, as far as possible.
-pub(crate) fn in_parts<T: Sync, U: Clone + Send>(
+fn in_parts<T: Sync, U: Clone + Send>(
     all: &[T],
-    max_size: usize,
     work: impl Fn(&[T]) -> Vec<U> + Sync + Send,
 ) -> Vec<U> {
     let threads = rayon::current_num_threads();
     let parts = all
         .len()
-        .div_ceil(max_size)
+        .div_ceil(ladder::CHUNK_SIZE)
         .max(1)
         .next_multiple_of(threads);
     // Round up to whole blocks of eight.

@@ -26,7 +26,7 @@ struct Constants<const L: usize> {
     /// -1 / p modulo 2^BITS.
     inverse: Splat,
     mask: Splat,
-    /// `2^PRECISION / (highest limb of p + 1)`.
+    /// `2^PRECISION / (leading bits of p + 1)`.
     reciprocal: Splat,
 }
 
@@ -41,8 +41,11 @@ impl<S: Simd, M: MontConfig<W>, const W: usize, const L: usize, const BITS: usiz
     Columns<S, M, W, L, BITS>
 {
     const MODULUS: [u64; L] = Limbs::<S, M, W, L, BITS>::MODULUS;
+    /// The *leading bits* of a number are its highest limb without this many bits. Those of 256 p
+    /// fit into 32 bits.
+    const DROPPED: usize = Self::MODULUS[L - 1].ilog2().saturating_sub(22) as usize;
     /// The largest precision with which the reciprocal has 32 bits.
-    const PRECISION: usize = 31 + Self::MODULUS[L - 1].ilog2() as usize;
+    const PRECISION: usize = 31 + Self::MODULUS[L - 1].ilog2() as usize - Self::DROPPED;
 
     const CONSTANTS: &'static Constants<L> = &{
         let p = Self::MODULUS;
@@ -54,17 +57,19 @@ impl<S: Simd, M: MontConfig<W>, const W: usize, const L: usize, const BITS: usiz
             limb_inverse: [[0; MAX_LANES]; L],
             inverse: [inverse; MAX_LANES],
             mask: [mask; MAX_LANES],
-            reciprocal: [(1 << Self::PRECISION) / (p[L - 1] + 1); MAX_LANES],
+            reciprocal: [(1 << Self::PRECISION) / ((p[L - 1] >> Self::DROPPED) + 1); MAX_LANES],
         };
 
         // 1 + inverse * p is a multiple of 2^BITS. The quotient is `limb_inverse`.
-        let mut rest = (1 + inverse * p[0]) >> BITS;
+        let mut rest = (1 + inverse as u128 * p[0] as u128) >> BITS;
         let mut at = 0;
         while at < L {
-            rest += if at < L - 1 { inverse * p[at + 1] } else { 0 };
+            if at < L - 1 {
+                rest += inverse as u128 * p[at + 1] as u128;
+            }
             constants.modulus[at] = [p[at]; MAX_LANES];
             constants.complement[at] = [mask - p[at] + (at == 0) as u64; MAX_LANES];
-            constants.limb_inverse[at] = [rest & mask; MAX_LANES];
+            constants.limb_inverse[at] = [rest as u64 & mask; MAX_LANES];
             rest >>= BITS;
             at += 1;
         }
@@ -94,6 +99,17 @@ impl<S: Simd, M: MontConfig<W>, const W: usize, const L: usize, const BITS: usiz
         self.sums[column / L][column % L] = self.get(column).add(term).pin();
     }
 
+    /// Adds the product of two limbs. The upper half of a wide one goes to the next column, if
+    /// there is one.
+    #[inline(always)]
+    fn add_product(&mut self, column: usize, a: S, b: S) {
+        self.sums[column / L][column % L] = self.get(column).add_low(a, b).pin();
+        let next = column + 1;
+        if const { Limbs::<S, M, W, L, BITS>::IS_WIDE } && next < 2 * L {
+            self.sums[next / L][next % L] = self.get(next).add_high(a, b);
+        }
+    }
+
     /// Adds `number`, from the column `first` on.
     #[inline(always)]
     pub(super) fn add_number(&mut self, first: usize, number: &Limbs<S, M, W, L, BITS>) {
@@ -103,7 +119,7 @@ impl<S: Simd, M: MontConfig<W>, const W: usize, const L: usize, const BITS: usiz
     /// Adds `limb * number`, from the column `first` on.
     #[inline(always)]
     pub(super) fn add_row(&mut self, first: usize, limb: S, number: &Limbs<S, M, W, L, BITS>) {
-        for_each_limb!(at, { self.add(first + at, limb.mul(number.0[at])) });
+        for_each_limb!(at, { self.add_product(first + at, limb, number.0[at]) });
     }
 
     /// Adds a row of the square of `number`. It counts twice for each pair of different limbs, and
@@ -135,10 +151,10 @@ impl<S: Simd, M: MontConfig<W>, const W: usize, const L: usize, const BITS: usiz
     #[inline(always)]
     pub(super) fn clear(&mut self, column: usize) {
         let constants = self.constants;
-        let factor = self.get(column).mul(S::load(&constants.inverse));
+        let factor = S::splat(0).add_low(self.get(column), S::load(&constants.inverse));
         let factor = factor.and(S::load(&constants.mask)).pin();
         for_each_limb!(at, {
-            self.add(column + at, factor.mul(S::load(&constants.modulus[at])));
+            self.add_product(column + at, factor, S::load(&constants.modulus[at]));
             if at == 1 {
                 self.add(column + 1, self.get(column).shr(BITS));
             }
@@ -155,12 +171,12 @@ impl<S: Simd, M: MontConfig<W>, const W: usize, const L: usize, const BITS: usiz
         self.add(column + 1, self.get(column).shr(BITS));
         for_each_limb!(at, {
             let limb = S::load(&constants.limb_inverse[at]);
-            self.add(column + 1 + at, low.mul(limb));
+            self.add_product(column + 1 + at, low, limb);
         });
     }
 
     /// Carries the L columns from `first` on into `out`. Also adds `plus` modulo p, which is then
-    /// below 1.01 p. It has a load of at most 8, and is below R and at most 256 p.
+    /// below 1.01 p. It has a load of at most 8, and is at most 256 p.
     #[inline(always)]
     pub(super) fn finish(
         mut self,
@@ -170,13 +186,15 @@ impl<S: Simd, M: MontConfig<W>, const W: usize, const L: usize, const BITS: usiz
     ) {
         let constants = self.constants;
         if let Some(plus) = plus {
-            // The highest limbs give `plus / p`, too small by less than 0.01 before it is rounded
+            // The leading bits give `plus / p`, too small by less than 0.01 before it is rounded
             // down. Adding that many times R - p avoids negative limbs. The mask below drops the R.
-            let quotient = plus.0[L - 1].mul(S::load(&constants.reciprocal));
+            let quotient = plus.0[L - 1]
+                .shr(Self::DROPPED)
+                .mul(S::load(&constants.reciprocal));
             let quotient = quotient.shr(Self::PRECISION).pin();
             for_each_limb!(at, {
-                let multiple = quotient.mul(S::load(&constants.complement[at]));
-                self.add(first + at, plus.0[at].add(multiple));
+                self.add(first + at, plus.0[at]);
+                self.add_product(first + at, quotient, S::load(&constants.complement[at]));
             });
         }
 

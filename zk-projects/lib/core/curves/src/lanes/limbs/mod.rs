@@ -1,11 +1,18 @@
-//! Montgomery arithmetic with limbs of fewer than 32 bits.
+//! Montgomery arithmetic with limbs that leave room for carries.
 //!
 //! Vectors multiply 32 bits by 32 bits and have no carry flag. With 29 bits in a limb, 64 products
 //! of limbs fit into one lane, so a whole column of a long multiplication needs no carries.
 //!
+//! AVX-512 IFMA multiplies *wide* limbs of 52 bits, and adds each half of the product to a column
+//! ([Gueron, Krasnov: Software implementation of modular exponentiation, using advanced vector
+//! instructions][gk]). It ignores higher bits, so wide factors are carried first.
+//!
 //! An element x is held as `x R` modulo p, where R is 2 to the power of all limbs' bits. For BN254,
-//! R is 2^261, or 169 p. The bounds assume that R is at least 69 p for a field of scalars, and at
-//! least 169 p for a field of coordinates.
+//! R is 2^261, or 169 p, and with wide limbs 84 p. The bounds assume that R is at least 84 p for a
+//! field of coordinates, and at least 69 p for one of scalars. The wide scalars of BLS12-381 have
+//! only 35 p, so there a factor is reduced first.
+//!
+//! [gk]: https://doi.org/10.1007/978-3-642-31662-3_9
 
 mod columns;
 
@@ -60,10 +67,12 @@ impl<S: Simd, M: MontConfig<W>, const W: usize, const L: usize, const BITS: usiz
     Limbs<S, M, W, L, BITS>
 {
     const MASK: u64 = (1 << BITS) - 1;
+    const IS_WIDE: bool = BITS == 52;
     pub(super) const MODULUS: [u64; L] = {
-        // A column adds up L products with a load of 6, and L for the reduction.
-        assert!(L <= MAX_LIMBS && 7 * L < 1 << (64 - 2 * BITS));
-        assert!(W.is_multiple_of(2) && BITS <= 29);
+        // A column adds up L products with a load of 6, and L for the reduction. With wide limbs,
+        // it has 12 bits to spare for 6 L halves of products.
+        assert!(Self::IS_WIDE || (BITS <= 29 && 7 * L < 1 << (64 - 2 * BITS)));
+        assert!(L <= MAX_LIMBS && W.is_multiple_of(2));
         Self::split(M::MODULUS)
     };
     /// arkworks' Montgomery factor 2^(64 W) is smaller than R by this many bits.
@@ -77,6 +86,13 @@ impl<S: Simd, M: MontConfig<W>, const W: usize, const L: usize, const BITS: usiz
             bit += 1;
         }
         limbs
+    }
+
+    /// Returns the limbs of `2^exponent` in arkworks' Montgomery form.
+    const fn power_of_two(exponent: usize) -> [u64; L] {
+        let mut power = [0; W];
+        power[exponent / 64] = 1 << (exponent % 64);
+        Self::split(Element::<M, W>::new(BigInt(power)).0)
     }
 
     /// Returns the limbs of `multiple * p`. Each but the last borrows `load` units from the next,
@@ -142,9 +158,21 @@ impl<S: Simd, M: MontConfig<W>, const W: usize, const L: usize, const BITS: usiz
         )
     }
 
+    /// Returns the element in a form that the vector can multiply. Takes `(64 p, load 6)`.
+    #[inline(always)]
+    fn factor(&self) -> Self {
+        if const { !Self::IS_WIDE } {
+            *self
+        } else if const { 69 * Self::MODULUS[L - 1] > Self::MASK } {
+            self.reduce()
+        } else {
+            self.carry()
+        }
+    }
+
     /// Sets `self` to the sum of the products, divided by R, plus `plus`. The products of the loads
-    /// add up to at most 6. The result is carried. It is at most 1.001 p above the sum divided by
-    /// R, and 1.01 p more with `plus`.
+    /// add up to at most 6, and wide factors are carried. The result is carried. It is at most
+    /// 1.001 p above the sum divided by R, and 1.01 p more with `plus`.
     #[inline(always)]
     fn set_sum_of_products<const N: usize>(
         &mut self,
@@ -205,13 +233,20 @@ impl<S: Simd, M: MontConfig<W>, const W: usize, const L: usize, const BITS: usiz
 
     #[inline(always)]
     fn import<'a>(element: impl Fn(usize) -> &'a Self::Field) -> Self {
-        // The shifted number is below 2^EXCESS p: 32 p for BN254.
+        // A shifted number is below 2^EXCESS p: 32 p for BN254. Beyond 256 p, it takes a product.
+        let is_shifted = const { Self::EXCESS <= 8 };
         let words = Self::from_words(
             #[inline(always)]
             |lane| &element(lane).0.0,
-            Self::EXCESS,
+            if is_shifted { Self::EXCESS } else { 0 },
         );
-        words.reduce()
+        if is_shifted {
+            words.reduce()
+        } else {
+            words.times(&Self::constant(
+                &const { Self::power_of_two(2 * Self::EXCESS) },
+            ))
+        }
     }
 
     #[inline(always)]
@@ -291,11 +326,19 @@ impl<S: Simd, M: MontConfig<W>, const W: usize, const L: usize, const BITS: usiz
     /// The result is below 9 p 1.5 p / R + 1.001 p, which is less than 1.2 p.
     #[inline(always)]
     fn set_product(&mut self, a: &Self, b: &Self, plus: Option<&Self>) {
-        self.set_sum_of_products([(a, b)], plus);
+        if const { Self::IS_WIDE } {
+            self.set_sum_of_products([(&a.factor(), b)], plus);
+        } else {
+            self.set_sum_of_products([(a, b)], plus);
+        }
     }
 
     #[inline(always)]
     fn set_square(&mut self, a: &Self, plus: Option<&Self>) {
+        // The rows of a square double a limb, which a wide one has no room for.
+        if const { Self::IS_WIDE } {
+            return self.set_sum_of_products([(a, a)], plus);
+        }
         S::run(
             #[inline(always)]
             move || {
@@ -326,7 +369,8 @@ impl<S: Simd, M: MontConfig<W>, const W: usize, const L: usize, const BITS: usiz
     fn maybe_zero_lanes(&self) -> S {
         // If the number is k p, its lowest limb divided by p is k, modulo 2^BITS.
         let inverse = S::splat(M::INV.wrapping_neg());
-        self.0[0].mul(inverse).and(S::splat(Self::MASK)).below(8)
+        let multiple = S::splat(0).add_low(self.0[0], inverse);
+        multiple.and(S::splat(Self::MASK)).below(8)
     }
 
     #[inline(always)]
@@ -344,11 +388,20 @@ impl<S: Simd, M: MontConfig<W>, const W: usize, const L: usize, const BITS: usiz
     /// Row i is `w 2^((i + 2) BITS)` modulo p, for the constant w. Limb i of a number is multiplied
     /// by row i, so the sum has only two columns too many.
     type Factor = [Self; L];
-    /// Two limbs in each of W + 1 words.
+    /// Two limbs, or one wide limb, in each of W + 1 words.
     type Compact = ([S; W], S);
 
     #[inline(always)]
     fn carry(&self) -> Self {
+        if const { Self::IS_WIDE } {
+            // Each carry waits for the one below it, so that the load is exactly 1.
+            let mut limbs = self.0;
+            for at in 1..L {
+                limbs[at] = limbs[at].add(limbs[at - 1].shr(BITS));
+                limbs[at - 1] = limbs[at - 1].and(S::splat(Self::MASK));
+            }
+            return Self(limbs, PhantomData);
+        }
         Self::from_fn(
             #[inline(always)]
             |at| {
@@ -387,11 +440,7 @@ impl<S: Simd, M: MontConfig<W>, const W: usize, const L: usize, const BITS: usiz
     fn prepare(&self, rows: &mut [Self; L]) {
         // `self` is w R.
         rows[L - 2] = *self;
-        let one_limb = const {
-            let mut power = [0; W];
-            power[0] = 1 << (BITS + Self::EXCESS);
-            Self::split(Element::<M, W>::new(BigInt(power)).0)
-        };
+        let one_limb = const { Self::power_of_two(BITS + Self::EXCESS) };
         rows[L - 1].set_product(self, &Self::constant(&one_limb), None);
         for row in (0..L - 2).rev() {
             let mut columns = Columns::new();
@@ -409,6 +458,13 @@ impl<S: Simd, M: MontConfig<W>, const W: usize, const L: usize, const BITS: usiz
                 // The sum is below 6 L 2^BITS 1.2 p, so less than 2^-20 p is left of it. Clearing
                 // adds less than 1.001 p.
                 let mut columns = Columns::new();
+                let carried;
+                let a = if const { Self::IS_WIDE } {
+                    carried = a.factor();
+                    &carried
+                } else {
+                    a
+                };
                 for_each_limb!(row, { columns.add_row(0, a.0[row], &factor[row]) });
                 columns.clear(0);
                 columns.clear(1);
@@ -419,11 +475,12 @@ impl<S: Simd, M: MontConfig<W>, const W: usize, const L: usize, const BITS: usiz
 
     #[inline(always)]
     fn compact(&self) -> Self::Compact {
-        const { assert!(L <= 2 * W + 2) };
+        let per_word = const { 64 / BITS };
+        const { assert!(L <= 64 / BITS * (W + 1)) };
         let mut compact = ([S::splat(0); W], S::splat(0));
         for_each_limb!(at, {
-            let word = compact.0.get_mut(at / 2).unwrap_or(&mut compact.1);
-            *word = word.or(self.0[at].shl(32 * (at % 2)));
+            let word = compact.0.get_mut(at / per_word).unwrap_or(&mut compact.1);
+            *word = word.or(self.0[at].shl(32 * (at % per_word)));
         });
         compact
     }
@@ -433,9 +490,10 @@ impl<S: Simd, M: MontConfig<W>, const W: usize, const L: usize, const BITS: usiz
         Self::from_fn(
             #[inline(always)]
             |at| {
-                let word = compact.0.get(at / 2).unwrap_or(&compact.1);
-                match at % 2 {
-                    0 if at == L - 1 => *word,
+                let per_word = const { 64 / BITS };
+                let word = compact.0.get(at / per_word).unwrap_or(&compact.1);
+                match at % per_word {
+                    0 if at == L - 1 || Self::IS_WIDE => *word,
                     0 => word.and(S::splat(u32::MAX.into())),
                     _ => word.shr(32),
                 }
@@ -451,9 +509,9 @@ impl<S: Simd, M: MontConfig<W>, const W: usize, const L: usize, const BITS: usiz
         plus: Option<&[Self; 2]>,
     ) {
         // Four products with two reductions are faster than Karatsuba's three with three. The loads
-        // give at most 1 * 1 + 1 * 2, and the values (9 * 1.5 + 9 * 2) / 169 + 1.001 < 1.2.
+        // give at most 1 * 1 + 1 * 2, and the values (9 * 1.5 + 9 * 2) / 84 + 1.001 < 1.4.
         let a = [a[0].carry(), a[1].carry()];
-        let negative = Self::zero().sub::<2, 1>(&b[1]);
+        let negative = Self::zero().sub::<2, 1>(&b[1]).factor();
         let [plus_real, plus_imaginary] = parts(plus);
         real.set_sum_of_products([(&a[0], &b[0]), (&a[1], &negative)], plus_real);
         imaginary.set_sum_of_products([(&a[0], &b[1]), (&a[1], &b[0])], plus_imaginary);
@@ -461,11 +519,12 @@ impl<S: Simd, M: MontConfig<W>, const W: usize, const L: usize, const BITS: usiz
 
     #[inline(always)]
     fn complex_square([real, imaginary]: &mut [Self; 2], a: &[Self; 2], plus: Option<&[Self; 2]>) {
-        // The loads give at most 2 * 3, and the values 5 * 5.5 / 169 + 1.001 < 1.2.
-        let (sum, difference) = (a[0].add(&a[1]), a[0].sub::<3, 1>(&a[1]));
+        // The loads give at most 2 * 3, and the values 5 * 5.5 / 84 + 1.001 < 1.4.
+        let sum = a[0].add(&a[1]).factor();
+        let difference = a[0].sub::<3, 1>(&a[1]).factor();
         let [plus_real, plus_imaginary] = parts(plus);
         real.set_sum_of_products([(&sum, &difference)], plus_real);
-        imaginary.set_sum_of_products([(&a[0].add(&a[0]), &a[1])], plus_imaginary);
+        imaginary.set_sum_of_products([(&a[0].add(&a[0]).factor(), &a[1])], plus_imaginary);
     }
 }
 

@@ -4,7 +4,7 @@
 mod x86;
 
 #[cfg(target_arch = "x86_64")]
-pub(crate) use x86::{Avx2, Avx512};
+pub(crate) use x86::{Avx2, Avx512, Ifma};
 
 /// The largest number of lanes.
 pub(crate) const MAX_LANES: usize = 8;
@@ -35,6 +35,19 @@ pub(crate) trait Simd: Copy + Send + Sync + 'static {
     fn mul(self, other: Self) -> Self;
     fn shl(self, bits: usize) -> Self;
     fn shr(self, bits: usize) -> Self;
+
+    /// Returns `self + a b`, for factors of 32 bits. IFMA takes the lower 52 bits of each factor,
+    /// and adds only the lower 52 bits of the product.
+    #[inline(always)]
+    fn add_low(self, a: Self, b: Self) -> Self {
+        self.add(a.mul(b))
+    }
+
+    /// Adds the bits of `a b` that [`Self::add_low`] leaves out, shifted down.
+    #[inline(always)]
+    fn add_high(self, _: Self, _: Self) -> Self {
+        self
+    }
 
     /// Returns `self`, but stops the compiler from reordering the sums of a product. It would then
     /// run out of registers.

@@ -2,7 +2,8 @@
 //!
 //! Their operations are safe functions, although not every processor has the instructions. This is
 //! sound because the vector types are private: other code gets one only as the type parameter of a
-//! [`Job`], from an [`Avx2`] or an [`Avx512`], and these exist only if the instructions do.
+//! [`Job`], from an [`Avx2`], an [`Avx512`] or an [`Ifma`], and these exist only if the
+//! instructions do.
 
 #![allow(unsafe_code, reason = "vector instructions")]
 
@@ -11,6 +12,7 @@ use std::arch::x86_64::*;
 
 use super::{MAX_LANES, Simd};
 use crate::backend::Job;
+use crate::lanes::Wide;
 
 /// Proof that the processor has AVX2.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,15 +60,33 @@ impl Avx512 {
     }
 }
 
+/// Proof that the processor has AVX-512 F and IFMA, which multiplies numbers of 52 bits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Ifma(());
+
+impl Ifma {
+    pub(crate) fn detect() -> Option<Self> {
+        Avx512::detect()?;
+        is_x86_feature_detected!("avx512ifma").then_some(Self(()))
+    }
+
+    pub(crate) fn run<J: Job>(self, job: J) -> J::Output {
+        job.run::<Wide<EightFused>>()
+    }
+}
+
 #[derive(Clone, Copy)]
 struct Four(__m256i);
 
 #[derive(Clone, Copy)]
 struct Eight(__m512i);
 
+#[derive(Clone, Copy)]
+struct EightFused(__m512i);
+
 /// Defines the operations that differ between the vectors only in their names.
 macro_rules! operations {
-    ($feature:literal, $register:ident, $class:ident, $shl:ident, $shr:ident, $($name:ident $intrinsic:ident),*) => {
+    ($feature:literal, $shl:ident, $shr:ident, $($name:ident $intrinsic:ident),*) => {
         const LANES: usize = size_of::<Self>() / 8;
 
         #[inline(always)]
@@ -78,21 +98,6 @@ macro_rules! operations {
             }
             // SAFETY: see the module's documentation.
             unsafe { run(work) }
-        }
-
-        #[inline(always)]
-        fn pin(self) -> Self {
-            // Without the option `nomem`, the compiler also loads operands again instead of
-            // keeping them in registers.
-            #[target_feature(enable = $feature)]
-            #[inline]
-            fn pin(mut vector: $register) -> $register {
-                // SAFETY: there is no instruction.
-                unsafe { asm!("/* {0} */", inout($class) vector, options(nostack, preserves_flags)) };
-                vector
-            }
-            // SAFETY: see the module's documentation.
-            Self(unsafe { pin(self.0) })
         }
 
         #[inline(always)]
@@ -131,9 +136,30 @@ macro_rules! operations {
     };
 }
 
+/// Defines [`Simd::pin`].
+macro_rules! pin {
+    ($feature:literal, $register:ident, $class:ident) => {
+        #[inline(always)]
+        fn pin(self) -> Self {
+            // Without the option `nomem`, the compiler also loads operands again instead of
+            // keeping them in registers.
+            #[target_feature(enable = $feature)]
+            #[inline]
+            fn pin(mut vector: $register) -> $register {
+                // SAFETY: there is no instruction.
+                unsafe { asm!("/* {0} */", inout($class) vector, options(nostack, preserves_flags)) };
+                vector
+            }
+            // SAFETY: see the module's documentation.
+            Self(unsafe { pin(self.0) })
+        }
+    };
+}
+
 impl Simd for Four {
+    pin!("avx2", __m256i, ymm_reg);
     operations!(
-        "avx2", __m256i, ymm_reg, _mm256_sllv_epi64, _mm256_srlv_epi64,
+        "avx2", _mm256_sllv_epi64, _mm256_srlv_epi64,
         add _mm256_add_epi64, sub _mm256_sub_epi64, mul _mm256_mul_epu32,
         and _mm256_and_si256, or _mm256_or_si256, xor _mm256_xor_si256
     );
@@ -158,32 +184,57 @@ impl Simd for Four {
     }
 }
 
+/// Defines the operations of AVX-512 F.
+macro_rules! eight_lanes {
+    ($feature:literal) => {
+        operations!(
+            $feature, _mm512_sllv_epi64, _mm512_srlv_epi64,
+            add _mm512_add_epi64, sub _mm512_sub_epi64, mul _mm512_mul_epu32,
+            and _mm512_and_si512, or _mm512_or_si512, xor _mm512_xor_si512
+        );
+
+        #[inline(always)]
+        fn gather<'a>(pair: impl Fn(usize) -> &'a [u64; 2]) -> [Self; 2] {
+            // SAFETY: see the module's documentation.
+            unsafe {
+                let even = _mm512_castsi256_si512(two_pairs(pair(0), pair(2)));
+                let even = _mm512_inserti64x4::<1>(even, two_pairs(pair(4), pair(6)));
+                let odd = _mm512_castsi256_si512(two_pairs(pair(1), pair(3)));
+                let odd = _mm512_inserti64x4::<1>(odd, two_pairs(pair(5), pair(7)));
+                [
+                    Self(_mm512_unpacklo_epi64(even, odd)),
+                    Self(_mm512_unpackhi_epi64(even, odd)),
+                ]
+            }
+        }
+
+        #[inline(always)]
+        fn any(self) -> bool {
+            // SAFETY: see the module's documentation.
+            unsafe { _mm512_test_epi64_mask(self.0, self.0) != 0 }
+        }
+    };
+}
+
 impl Simd for Eight {
-    operations!(
-        "avx512f", __m512i, zmm_reg, _mm512_sllv_epi64, _mm512_srlv_epi64,
-        add _mm512_add_epi64, sub _mm512_sub_epi64, mul _mm512_mul_epu32,
-        and _mm512_and_si512, or _mm512_or_si512, xor _mm512_xor_si512
-    );
+    eight_lanes!("avx512f");
+    pin!("avx512f", __m512i, zmm_reg);
+}
+
+/// The compiler cannot reorder fused sums, so this vector needs no [`Simd::pin`].
+impl Simd for EightFused {
+    eight_lanes!("avx512f,avx512ifma");
 
     #[inline(always)]
-    fn gather<'a>(pair: impl Fn(usize) -> &'a [u64; 2]) -> [Self; 2] {
+    fn add_low(self, a: Self, b: Self) -> Self {
         // SAFETY: see the module's documentation.
-        unsafe {
-            let even = _mm512_castsi256_si512(two_pairs(pair(0), pair(2)));
-            let even = _mm512_inserti64x4::<1>(even, two_pairs(pair(4), pair(6)));
-            let odd = _mm512_castsi256_si512(two_pairs(pair(1), pair(3)));
-            let odd = _mm512_inserti64x4::<1>(odd, two_pairs(pair(5), pair(7)));
-            [
-                Self(_mm512_unpacklo_epi64(even, odd)),
-                Self(_mm512_unpackhi_epi64(even, odd)),
-            ]
-        }
+        Self(unsafe { _mm512_madd52lo_epu64(self.0, a.0, b.0) })
     }
 
     #[inline(always)]
-    fn any(self) -> bool {
+    fn add_high(self, a: Self, b: Self) -> Self {
         // SAFETY: see the module's documentation.
-        unsafe { _mm512_test_epi64_mask(self.0, self.0) != 0 }
+        Self(unsafe { _mm512_madd52hi_epu64(self.0, a.0, b.0) })
     }
 }
 
