@@ -9,6 +9,7 @@ use simulation::Random;
 use simulation::history::snapshot::{self, Anomaly, Fate, Transaction};
 
 use super::cluster::{CALL_LIMIT, Cluster, working_network};
+use super::faults::LOST_COMMIT;
 use super::hints;
 use crate::{StageResult, Stop, Trial};
 
@@ -17,10 +18,13 @@ const ACCOUNTS: [&str; 4] = ["bob-0", "sue-1", "joe-2", "tom-3"];
 const OPENING_BALANCE: i64 = 100;
 const CLIENTS: usize = 3;
 const SEEDS: u64 = 5;
-/// The time with faults, in milliseconds.
-const DURATION_MS: u64 = 15_000;
-/// The time between the deaths of two clients, in milliseconds.
-const KILL_INTERVAL_MS: u64 = 3000;
+/// The number of transactions that begin during the faults. A fixed time would not do, because the
+/// locks of dead clients may block the bank for most of it.
+const TRANSACTIONS: usize = 80;
+/// The number of transactions between the deaths of two clients.
+const KILL_INTERVAL: usize = 20;
+/// The time in milliseconds after which the faults end even if the clients are stuck.
+const LONGEST_DURATION_MS: u64 = 120_000;
 
 /// The work of a new transaction.
 #[derive(Clone, Copy, PartialEq)]
@@ -103,7 +107,7 @@ impl<'a> Bank<'a> {
             running.push(self.begin(format!("client-{client}"), Workload::TransferOrAudit)?);
         }
 
-        while self.cluster.now() < DURATION_MS {
+        while self.history.len() < TRANSACTIONS && self.cluster.now() < LONGEST_DURATION_MS {
             let has_result = |cluster: &Cluster<'_>| {
                 running
                     .iter()
@@ -116,7 +120,7 @@ impl<'a> Bank<'a> {
                         *txn = self.begin(txn.client.clone(), Workload::TransferOrAudit)?;
                     }
                 } else if txn.is_committing()
-                    && self.cluster.now() > KILL_INTERVAL_MS * (self.cluster.killed() as u64 + 1)
+                    && self.history.len() > KILL_INTERVAL * (self.cluster.killed() + 1)
                     && self.cluster.random.chance(200)
                 {
                     self.cluster.kill(&txn.client);
@@ -253,6 +257,8 @@ impl<'a> Bank<'a> {
         self.history[txn.number]
             .reads
             .push((account as u64, Some(writer)));
+        self.check_commits(txn)?;
+        self.check(txn)?;
 
         let total = txn.balances.iter().sum::<i64>();
         let expected = OPENING_BALANCE * ACCOUNTS.len() as i64;
@@ -272,7 +278,36 @@ impl<'a> Bank<'a> {
                 "A transfer does not change the total.",
             ));
         }
-        self.check(txn)
+        Ok(())
+    }
+
+    /// Checks that the reads of `txn` miss no write of a transaction that returned `committed`
+    /// before `txn` began, or whose other write it has seen.
+    fn check_commits(&self, txn: &Running) -> StageResult<()> {
+        let reader = &self.history[txn.number];
+        for (number, writer) in self.history.iter().enumerate() {
+            let Some((missed, _)) = writer.writes.iter().find(|old| reader.reads.contains(old))
+            else {
+                continue;
+            };
+            let seen = reader.reads.iter().find(|(_, by)| *by == Some(number));
+
+            let fact = match (writer.fate, seen) {
+                (Fate::Committed(at), _) if at < reader.called => {
+                    format!("returned \"committed\" at {at} ms")
+                }
+                (_, Some((key, _))) => format!("has committed {}", ACCOUNTS[*key as usize]),
+                _ => continue,
+            };
+            let missed = ACCOUNTS[*missed as usize];
+            let expected = format!("all writes of T{number}, or none and no \"committed\"");
+            let got = format!(
+                "a wrong commit: T{number} {fact}, but T{} does not see its write of {missed}",
+                txn.number
+            );
+            return Err(self.failure(txn, vec![number, txn.number], &expected, &got, LOST_COMMIT));
+        }
+        Ok(())
     }
 
     /// Checks that snapshot isolation explains all results so far.

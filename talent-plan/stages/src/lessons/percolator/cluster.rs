@@ -11,11 +11,18 @@ use super::hints;
 use crate::viewer::{Run, Step};
 use crate::{Failure, Hint, JsonLines, StageResult, Stop, Trial};
 
-/// The time in milliseconds within which a call must return on a working network.
-pub(super) const CALL_LIMIT: u64 = 10_000;
+/// The longest time to live of a lock, in milliseconds.
+pub(super) const LONGEST_TTL: u64 = 10_000;
+/// The time in milliseconds within which a call must return on a working network. The call may have
+/// to wait until a lock expires.
+pub(super) const CALL_LIMIT: u64 = LONGEST_TTL + 5000;
+/// The time from the end of a pause to the client's overdue timer. It exceeds a round trip, so that
+/// the client gets the reply to its delayed request first.
+const OVERDUE_TIMER: Time = Time::from_millis(20);
 /// The number of lines of the timeline that a failure shows.
 const SHOWN_LINES: usize = 30;
-/// A failure shows a message only if it is among this many last steps.
+/// A failure shows a message only if it is among this many steps before the end, or before the
+/// last step of the node that has failed.
 const RECENT_STEPS: usize = 7;
 /// The number of planned events at which the simulator assumes that messages multiply without end.
 const MOST_PLANNED: usize = 50_000;
@@ -52,6 +59,9 @@ pub(super) enum Action {
     LoseAll,
     /// It holds all messages from the client until [`Cluster::repair`].
     Hold,
+    /// Like `Hold`, but the client's timer stops too. So the client does not give up, however long
+    /// the locks live.
+    Pause,
 }
 
 /// A fault that begins after a number of messages.
@@ -271,14 +281,31 @@ impl<'a> Cluster<'a> {
         let Some(fault) = self.fault.take().filter(|fault| !fault.stopped.is_empty()) else {
             return;
         };
-        if fault.action == Action::LoseAll {
-            self.note("the network works again");
-        } else if fault.action == Action::Hold {
-            self.note("the network delivers the delayed messages");
-            for packet in fault.stopped {
-                self.plan(Time::ZERO, Event::Deliver(packet));
-            }
+        match fault.action {
+            Action::LoseOne => return,
+            Action::LoseAll => return self.note("the network works again"),
+            Action::Hold => self.note("the network delivers the delayed messages"),
+            Action::Pause => self.resume(&fault.node),
         }
+        for packet in fault.stopped {
+            self.plan(Time::ZERO, Event::Deliver(packet));
+        }
+    }
+
+    /// Restarts the timer of a paused client, if it became due during the pause.
+    fn resume(&mut self, client: &str) {
+        self.note(&format!("{client} resumes, and its messages are delivered"));
+        if let Some(node) = self.nodes.get_mut(client)
+            && node.wake.is_some_and(|wake| wake <= self.now)
+        {
+            node.wake = Some(self.now + OVERDUE_TIMER);
+            self.plan(OVERDUE_TIMER, Event::Wake(client.into()));
+        }
+    }
+
+    fn is_paused(&self, client: &str) -> bool {
+        let pauses = |fault: &Fault| fault.action == Action::Pause && fault.node == client;
+        self.fault_has_begun() && self.fault.as_ref().is_some_and(pauses)
     }
 
     /// Gives a call to a client, and does not wait for its result.
@@ -314,8 +341,8 @@ impl<'a> Cluster<'a> {
         self.take_result(client).ok_or_else(|| {
             let call = self.nodes.get(client).and_then(|node| node.call.as_ref());
             let expected = format!("a result of `{}`", call.map_or_default(fields));
-            let why = "A call must return within 10 s while its client can reach the oracle and the stores of its keys.";
-            self.failure(client, &expected, "no result after 10 s of simulated time", why)
+            let why = "A call must return within 15 s while its client can reach the oracle and the stores of its keys.";
+            self.failure(client, &expected, "no result after 15 s of simulated time", why)
         })
     }
 
@@ -357,6 +384,7 @@ impl<'a> Cluster<'a> {
                         json!({"event": "message", "from": from, "message": message}),
                     )?;
                 }
+                Event::Wake(name) if self.is_paused(&name) => {}
                 Event::Wake(name) => {
                     // The queue still has the timers that the node has replaced. Only its latest
                     // one counts.
@@ -461,7 +489,8 @@ impl<'a> Cluster<'a> {
     fn send(&mut self, packet: Packet) {
         if let Some(fault) = &mut self.fault
             && (packet.from == fault.node
-                || packet.sent.to == fault.node && fault.action != Action::Hold)
+                || packet.sent.to == fault.node
+                    && matches!(fault.action, Action::LoseOne | Action::LoseAll))
         {
             let is_first = fault.stopped.is_empty();
             if fault.passed.len() < fault.after {
@@ -471,6 +500,7 @@ impl<'a> Cluster<'a> {
                     Action::LoseOne => "LOST",
                     Action::LoseAll => "LOST, like all later messages of this node",
                     Action::Hold => "NOT DELIVERED, like all later messages from this client",
+                    Action::Pause => "NOT SENT, because this client is paused",
                 };
                 let Packet { from, sent } = &packet;
                 let line = format!("{from} > {}  {}  {fate}", sent.to, fields(&sent.message));
@@ -507,8 +537,14 @@ impl<'a> Cluster<'a> {
     /// in which the last step of `node` is marked.
     fn with_timeline(&self, node: &str, mut failure: Failure) -> Stop {
         let all: String = self.timeline.iter().map(|step| line(step) + "\n").collect();
-        let lines = self.timeline[self.first_line..].iter().rev().enumerate();
-        let shown = lines.filter(|(age, step)| step.from.is_none() || *age < RECENT_STEPS);
+        let steps = self.timeline[self.first_line..].iter().rev();
+        let is_own = |step: &Step| step.node.as_deref() == Some(node);
+        let own_age = steps.clone().position(is_own).unwrap_or_default();
+        let is_recent =
+            |age| age < RECENT_STEPS || (own_age..own_age + RECENT_STEPS).contains(&age);
+        let shown = steps
+            .enumerate()
+            .filter(|(age, step)| step.from.is_none() || is_recent(*age));
         let mut lines: Vec<_> = shown
             .take(SHOWN_LINES)
             .map(|(_, step)| line(step))
@@ -520,12 +556,22 @@ impl<'a> Cluster<'a> {
         failure.timeline = lines;
 
         let mut run = self.view();
-        let is_own = |step: &&mut Step| step.node.as_deref() == Some(node);
-        if let Some(last) = run.steps.iter_mut().rfind(is_own) {
+        if let Some(last) = run.steps.iter_mut().rfind(|step| is_own(step)) {
             last.is_marked = true;
         }
         run.attach_to(&mut failure, &self.trial.directory);
         failure.into()
+    }
+
+    /// Returns the command that prints the last answer of `node`, unless it was killed.
+    pub(super) fn replay(&self, node: &str) -> Option<String> {
+        self.nodes.get(node).map(|node| node.process.replay())
+    }
+
+    /// Returns the command that prints the outcome of the client's last commit.
+    pub(super) fn replay_outcome(&self, client: &str) -> String {
+        let program = &self.trial.program;
+        format!("{program} < {client}.jsonl | grep outcome | tail -n 1")
     }
 
     /// Returns the failure for the last answer of `node`.
@@ -534,12 +580,7 @@ impl<'a> Cluster<'a> {
             node,
             Failure {
                 timeline: Vec::new(),
-                commands: self
-                    .nodes
-                    .get(node)
-                    .map(|node| node.process.replay())
-                    .into_iter()
-                    .collect(),
+                commands: Vec::from_iter(self.replay(node)),
                 expected: expected.into(),
                 got: got.into(),
                 why: format!("{}\n{why}", self.scenario).trim().into(),

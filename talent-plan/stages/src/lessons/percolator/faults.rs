@@ -3,18 +3,24 @@
 
 use serde_json::{Value, json};
 
-use super::cluster::{Action, CALL_LIMIT, Cluster};
+use super::cluster::{Action, CALL_LIMIT, Cluster, LONGEST_TTL};
 use super::hints;
 use super::isolation::{ONE as READER, TWO};
 use crate::lessons::Story;
 use crate::viewer::Run;
-use crate::{Hint, StageResult, Trial};
+use crate::{StageResult, Stop, Trial};
 
 /// The highest number of messages after which a fault begins. A commit of two keys needs about ten.
 const MOST_MESSAGES: usize = 40;
 
 const ATOMIC: &str =
     "The writer changes both keys in one transaction, so a reader sees both changes or none.";
+
+pub(super) const LOST_COMMIT: &str = "A client may return `committed` only if the store has accepted the commit of the primary key.\n\
+    The store must reject it after a rollback. Once it is accepted, no key may be rolled back.";
+
+const VISIBLE_ABORT: &str =
+    "A client may return `aborted` only if the primary key is not committed, and never will be.";
 
 /// A commit that changes two keys on different stores from "old" to "new". Its fault has just
 /// begun.
@@ -121,26 +127,14 @@ impl Case<'_, '_> {
     /// Checks that a new transaction agrees with the writer's outcome, and with the value that an
     /// earlier reader has `seen`.
     fn check_end(&mut self, outcome: &Value, seen: &Value) -> StageResult<()> {
-        let value = self.read()?;
-        let (expected, why) = match outcome.as_str() {
-            Some("committed") => (
-                "new",
-                "The commit returned `committed` before this transaction began.",
-            ),
-            Some("aborted") => (
-                "old",
-                "The commit returned `aborted`, so its writes must never be visible.",
-            ),
-            _ => ("", ""),
-        };
-        if !expected.is_empty() && value != expected {
-            return Err(self.cluster.failure(
-                READER,
-                &format!("{expected:?}"),
-                &value.to_string(),
-                why,
-            ));
+        self.cluster.begin(READER)?;
+        let first = self.cluster.get(READER, self.keys[0])?;
+        self.check_outcome(outcome, self.keys[0], &first)?;
+        if outcome == "committed" || outcome == "aborted" {
+            let second = self.cluster.get(READER, self.keys[1])?;
+            self.check_outcome(outcome, self.keys[1], &second)?;
         }
+        let value = self.read_second(first)?;
 
         if seen == "new" && value != "new" {
             let why = "An earlier transaction has already read the new value.";
@@ -151,9 +145,30 @@ impl Case<'_, '_> {
         self.cluster.commit(READER).map(drop)
     }
 
+    /// Checks the writer's outcome against the `value` of a key that a later transaction has read.
+    fn check_outcome(&self, outcome: &Value, key: &str, value: &Value) -> StageResult<()> {
+        let (expected, why) = match outcome.as_str() {
+            Some("committed") if value == "old" => ("new", LOST_COMMIT),
+            Some("aborted") if value == "new" => ("old", VISIBLE_ABORT),
+            _ => return Ok(()),
+        };
+
+        let writer = self.writer;
+        let expected = format!("{key} = {expected:?}, or another outcome of the commit");
+        let got = format!(
+            "a wrong commit: {writer} returned {outcome}, but a later transaction reads {key} = {value}"
+        );
+        let mut stop = self.cluster.failure(writer, &expected, &got, why);
+        if let Stop::Failed(failure) = &mut stop {
+            failure.commands = vec![self.cluster.replay_outcome(writer)];
+            failure.commands.extend(self.cluster.replay(READER));
+        }
+        Err(stop)
+    }
+
     /// Checks that a transaction that only writes the keys commits if the application repeats it.
     fn overwrite(&mut self) -> StageResult<()> {
-        let deadline = self.cluster.now() + CALL_LIMIT;
+        let deadline = self.cluster.now() + LONGEST_TTL;
         // The first attempt after the deadline may only remove the lock, so there is a second one.
         let mut late_attempts = 0;
         loop {
@@ -179,24 +194,15 @@ impl Case<'_, '_> {
     }
 }
 
-fn stage(
-    trial: &Trial,
-    hint: Hint,
-    action: Action,
-    scenario: &str,
-    test: fn(&mut Case<'_, '_>) -> StageResult<()>,
-) -> StageResult {
-    at_each_message(&mut Cluster::start(trial, hint)?, action, scenario, test)?;
-    Ok(None)
-}
-
 pub(super) fn slow_writer(trial: &Trial) -> StageResult {
     let scenario = "The network delays the writer's messages for 60 ms.";
     // The delay is shorter than the timeout of the starters, because repeated requests belong to
     // the next stage.
-    stage(trial, hints::WAIT, Action::Hold, scenario, |case| {
+    let mut cluster = Cluster::start(trial, hints::WAIT)?;
+    at_each_message(&mut cluster, Action::Hold, scenario, |case| {
         read_during_delay(case, 60)
-    })
+    })?;
+    Ok(None)
 }
 
 /// Reads the keys while the writer's messages are held for `delay_ms`. The writer must still
@@ -251,6 +257,13 @@ pub(super) fn lost_message(trial: &Trial) -> StageResult {
     let scenario = "The network delays the writer's messages for 300 ms.";
     at_each_message(&mut cluster, Action::Hold, scenario, |case| {
         read_during_delay(case, 300)
+    })?;
+
+    // The reader above may have paused for the whole delay. This one finds the locks when they are
+    // already old.
+    at_each_message(&mut cluster, Action::Hold, scenario, |case| {
+        case.cluster.run_for(240)?;
+        read_during_delay(case, 60)
     })?;
     Ok(None)
 }
@@ -309,15 +322,30 @@ pub(super) fn outage(trial: &Trial) -> StageResult {
 
 pub(super) fn late_messages(trial: &Trial) -> StageResult {
     let scenario = "The writer seems dead to the reader, but its messages arrive later.";
-    stage(trial, hints::LATE, Action::Hold, scenario, |case| {
+    let mut cluster = Cluster::start(trial, hints::LATE)?;
+    at_each_message(&mut cluster, Action::Hold, scenario, |case| {
         let seen = case.read()?;
         case.cluster.repeat_earlier_messages();
-        case.cluster.repair();
-        let outcome = case.outcome()?;
-        case.cluster.run_for(100)?;
-        case.read_again(&seen)?;
-        case.check_end(&outcome, &seen)
-    })
+        finish_late(case, &seen)
+    })?;
+
+    // The writer above may give up before its locks expire, and then never sees a rejection.
+    cluster.hint = hints::REJECTED;
+    let scenario = "The writer is paused during its commit, until a reader has read its keys.";
+    at_each_message(&mut cluster, Action::Pause, scenario, |case| {
+        let seen = case.read()?;
+        finish_late(case, &seen)
+    })?;
+    Ok(None)
+}
+
+/// Lets the writer finish its commit after the reader has `seen` a value of the keys.
+fn finish_late(case: &mut Case<'_, '_>, seen: &Value) -> StageResult<()> {
+    case.cluster.repair();
+    let outcome = case.outcome()?;
+    case.cluster.run_for(100)?;
+    case.read_again(seen)?;
+    case.check_end(&outcome, seen)
 }
 
 /// Lets a writer die during its commit, and a reader clean up. The `seed` counts the last messages

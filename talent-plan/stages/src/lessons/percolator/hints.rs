@@ -67,8 +67,14 @@ pub(super) const UNKNOWN: Hint = Hint {
 
 pub(super) const LATE: Hint = Hint {
     question: "A reader has rolled back a transaction. What does the store do when a prewrite or a commit of this transaction arrives afterwards?",
-    idea: "A rollback leaves a record, and a prewrite that finds it is refused. A commit needs the transaction's lock. If the commit of the primary key is refused, the client commits no other key.",
+    idea: "A rollback leaves a record, and a prewrite that finds it is refused. A commit needs the transaction's lock.",
     solution: ("percolator/rust/src/percolator.rs", "fn rollback("),
+};
+
+pub(super) const REJECTED: Hint = Hint {
+    question: "A reader has rolled back the primary key. What does the store reply to the writer's commit, and what does the writer do with this reply?",
+    idea: "The store rejects a commit that finds neither its lock nor its commit record. The client then commits no other key, and returns `aborted`.",
+    solution: ("percolator/rust/src/percolator.rs", "pub fn commit("),
 };
 
 pub(super) const OWNER: Hint = Hint {
