@@ -163,6 +163,8 @@ pub(super) fn timer(trial: &Trial) -> StageResult {
     )?;
 
     server.elect()?;
+    // After this wait, the next heartbeat is due within 100 ms, whatever its interval.
+    server.wait(100, |_| false)?;
     let term = server.answer.term + 1;
     server.receive(2, &vote(term, Refused))?;
     let now = server.now;

@@ -338,8 +338,12 @@ pub(super) const DISK_FAULTS: Scenario = Scenario::new(Lab::Disk, &[5, 5, 4, 3, 
 pub(super) const LONG_ABSENCE: Scenario = Scenario::new(Lab::Snapshots, &[3, 3, 4], |cluster| {
     let all = cluster.ids();
     let leader = expect_leader(cluster, &all)?;
-    cluster.partition(&[&cluster.others(&[leader])[..1]]);
+    let absent = cluster.others(&[leader])[0];
+    cluster.partition(&[&[absent]]);
     propose_many(cluster, leader, 12)?;
+
+    // The leader compacts only applied entries, and may send them only with its next heartbeat.
+    expect_agreement(cluster, &cluster.others(&[absent]))?;
     expect_recovery(cluster)
 });
 
@@ -378,6 +382,14 @@ fn lead_from_snapshot(cluster: &mut Cluster<'_>) -> StageResult<u64> {
     cluster.crash(followers[0]);
     cluster.send_single_request(leader)?;
     cluster.expect_replies(8)?;
+
+    // The server chooses when it compacts. The entries of all these rounds exceed `LARGEST_LOG`.
+    for _ in 0..25 {
+        if cluster.server(leader).disk.contains_key("snapshot") {
+            break;
+        }
+        cluster.expect_replies(4)?;
+    }
     cluster.start_all()?;
 
     // The other follower misses the latest entries, so it cannot win the next election.
@@ -399,5 +411,8 @@ pub(super) const COMPACTION_FAULTS: Scenario =
         // The new leader knows only from its snapshot that this request was executed.
         let leader = lead_from_snapshot(cluster)?;
         cluster.send_single_request(leader)?;
+        // A fault must not remove its entry, which the leader may send only with its next
+        // heartbeat.
+        cluster.expect_replies(3)?;
         (STORE_FAULTS.play)(cluster)
     });
