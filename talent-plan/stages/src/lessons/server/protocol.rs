@@ -6,7 +6,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use super::running::{bulk, request};
-use super::session::{CLOSED, ERROR, NULL, OK, PONG, Session};
+use super::session::{CLOSED, Client, ERROR, NULL, OK, PONG, Session};
 use crate::{Hint, Process, Rule, StageResult, Stop, Trial};
 
 const PING: Rule = Rule {
@@ -189,37 +189,17 @@ const SURVIVES_COMPACTION: Rule = Rule {
 };
 
 pub(super) fn compaction(trial: &Trial) -> StageResult {
-    const VALUE_BYTES: usize = 500_000;
-    /// Enough for an engine that compacts large segments in the background.
-    const MAX_OVERWRITES: usize = 600;
-
     let (mut session, client) = Session::start(trial, &COMPACTS)?;
     session.call(client, &["SET", "before", "1"], OK)?;
     session.call(client, &["SET", "removed", "1"], OK)?;
 
+    // If one value exceeds the store's threshold, only smaller ones show that garbage adds up.
     let mut value = String::new();
-    let mut previous_size = 0;
-    for count in 1..=MAX_OVERWRITES {
-        value = format!("{count}{}", "x".repeat(VALUE_BYTES));
-        session.call(client, &["SET", "large", &value], OK)?;
-        session.settle();
-
-        // The directory shrinks, unless the store frees each old value at once.
-        let size = disk_usage(&trial.directory.join("data"));
-        let has_shrunk = size + VALUE_BYTES as u64 / 2 < previous_size;
-        let stays_small = size < (count * VALUE_BYTES / 10) as u64;
-        if has_shrunk || stays_small {
+    for bytes in [500_000, 50_000, 5000, 500] {
+        let overwrites = overwrite_until_freed(&mut session, client, bytes)?;
+        value = overwrites.last_value;
+        if overwrites.has_grown {
             break;
-        }
-        previous_size = size;
-
-        if count == MAX_OVERWRITES {
-            session.add_command("du --bytes --summarize");
-            let got = format!(
-                "{} MB after {count} overwrites of one key",
-                size / 1_000_000
-            );
-            return Err(session.fail("a directory that shrinks", &got));
         }
     }
 
@@ -236,6 +216,48 @@ pub(super) fn compaction(trial: &Trial) -> StageResult {
     session.call(client, &["GET", "removed"], NULL)?;
     session.call(client, &["GET", "large"], &bulk(&value))?;
     Ok(None)
+}
+
+struct Overwrites {
+    last_value: String,
+    /// False if the store has freed each old value at once.
+    has_grown: bool,
+}
+
+/// Overwrites one key with values of about this many `bytes`, until the store frees old ones.
+fn overwrite_until_freed(
+    session: &mut Session<'_>,
+    client: Client,
+    bytes: u64,
+) -> StageResult<Overwrites> {
+    /// Enough for an engine that compacts large segments in the background.
+    const MAX_OVERWRITES: u64 = 600;
+
+    let mut first_size = None;
+    let mut previous_size = 0;
+    for count in 1..=MAX_OVERWRITES {
+        let last_value = format!("{count}{}", "x".repeat(bytes as usize));
+        session.call(client, &["SET", "large", &last_value], OK)?;
+        session.settle();
+
+        // The directory shrinks, unless the store frees or reuses the space of old values at once.
+        let size = disk_usage(&session.trial.directory.join("data"));
+        let growth = size.saturating_sub(*first_size.get_or_insert(size));
+        let has_shrunk = size + bytes / 2 < previous_size;
+        let stays_small = count >= 10 && growth < count * bytes / 10;
+        if has_shrunk || stays_small {
+            return Ok(Overwrites {
+                last_value,
+                has_grown: has_shrunk || growth >= bytes,
+            });
+        }
+        previous_size = size;
+    }
+
+    session.add_command("du --bytes --summarize");
+    let kilobytes = previous_size / 1000;
+    let got = format!("{kilobytes} kB after {MAX_OVERWRITES} overwrites of one key");
+    Err(session.fail("a directory that shrinks", &got))
 }
 
 /// Returns the bytes in the files below `path`, ignoring those that disappear meanwhile.
