@@ -5,7 +5,7 @@
 # Prints a value of the directory's lesson.toml, without the quotes around it.
 setting() {
     [[ -f $1/lesson.toml ]] || return 0
-    sed -nE "/^$2 *= */ { s///; s/^[\"'](.*)[\"'] *$/\1/; p }" "$1/lesson.toml"
+    sed -nE "s/\r$//; /^$2 *= */ { s///; s/^[\"'](.*)[\"'] *$/\1/; p }" "$1/lesson.toml"
 }
 
 # finished DIRECTORY LESSON...

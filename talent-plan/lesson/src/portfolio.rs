@@ -271,8 +271,14 @@ impl Portfolio {
 
     /// Replaces the section `name` of the README. Returns false if the learner has removed it.
     pub fn write_section(&self, name: &str, text: &str) -> Result<bool, Error> {
-        let path = self.directory.join(readme::FILE);
-        let old = fs::read_to_string(&path).unwrap_or_default();
+        let Ok(path) = self.directory.join(readme::FILE).canonicalize() else {
+            return Ok(false);
+        };
+        let Ok(old) = String::from_utf8(fs::read(&path)?) else {
+            let name = path.display();
+            command_line::print_to_stderr(format_args!("{name} is not updated: save it as UTF-8"));
+            return Ok(false);
+        };
         let Some(new) = readme::with_section(&old, name, text) else {
             return Ok(false);
         };

@@ -29,7 +29,9 @@ pub(crate) fn with_section(page: &str, name: &str, text: &str) -> Option<String>
 
     let (before, rest) = page.split_once(&begin)?;
     let (_, after) = rest.split_once(&end)?;
-    Some(format!("{before}{begin}\n\n{text}\n\n{end}{after}"))
+    let line_end = if page.contains("\r\n") { "\r\n" } else { "\n" };
+    let section = format!("\n\n{text}\n\n").replace('\n', line_end);
+    Some(format!("{before}{begin}{section}{end}{after}"))
 }
 
 /// Returns the section about the finished lessons of `portfolio`.

@@ -86,6 +86,19 @@ fn server_can_replace_batch() {
 
 #[test]
 #[ignore = "needs Python"]
+fn server_with_a_wrong_offset_after_a_tombstone_fails() {
+    let old = "        self.length += len(record)\n";
+    let new = "        self.length += len(record) * (value is not None)\n";
+    assert_eq!(SEGMENTS.matches(old).count(), 1);
+
+    let report = offsets("3", Some(&SEGMENTS.replace(old, new)));
+
+    let names_offset = report.failure().is_some_and(|it| it.why.contains("offset"));
+    assert!(names_offset, "{report}");
+}
+
+#[test]
+#[ignore = "needs Python"]
 fn program_without_batch_or_server_is_asked_for_batch() {
     let report = offsets("1", None);
 

@@ -102,6 +102,23 @@ fn readme_describes_each_lesson_only_once_it_is_finished() {
 }
 
 #[test]
+fn readme_keeps_its_link_and_its_line_ends() {
+    let top = tempfile::tempdir().unwrap();
+    let top = top.path();
+    let mut store = Project::create(top, lessons::find("1").unwrap(), &[], "rust").unwrap();
+    fs::write(top.join("page.md"), readme(top).replace('\n', "\r\n")).unwrap();
+    fs::remove_file(top.join("README.md")).unwrap();
+    std::os::unix::fs::symlink("page.md", top.join("README.md")).unwrap();
+
+    store.save_progress("1", DONE).unwrap();
+    Portfolio::open(top).unwrap().describe_finished().unwrap();
+
+    let page = fs::read_to_string(top.join("page.md")).unwrap();
+    assert!(page.contains("| 1 |"), "{page}");
+    assert_eq!(page.matches('\n').count(), page.matches("\r\n").count());
+}
+
+#[test]
 fn readme_marks_supplied_lessons_and_claims_no_skipped_stage() {
     for (language, has_sled) in [("rust", true), ("python", false)] {
         let top = tempfile::tempdir().unwrap();

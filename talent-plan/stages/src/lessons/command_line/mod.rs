@@ -4,7 +4,7 @@ mod calls;
 mod crashes;
 mod disk;
 mod hints;
-mod offsets;
+pub(super) mod offsets;
 mod store;
 
 use std::ops::RangeInclusive;

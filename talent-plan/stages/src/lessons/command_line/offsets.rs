@@ -5,21 +5,26 @@
 
 use super::store::{OVERWRITES, Reply, Store, large};
 use super::{expect_small_directory, hints};
-use crate::lessons::{self, server::Server};
-use crate::{Output, Rule, StageResult, Status, Stop, Trial, quote};
+use crate::lessons::server::{self, Server};
+use crate::{Output, Rule, StageResult, Status, Trial, quote};
 
 const BATCH: Rule = Rule {
     why: "`batch` opens the store once, executes each line of standard input as a command, and exits with code 0.",
     hint: hints::BATCH,
 };
 
-const APPENDED: Rule = Rule {
+pub(in crate::lessons) const APPENDED: Rule = Rule {
     why: "this process wrote the record, so its offset comes from the write and not from replay. Each write, also that of a tombstone, must advance the append position by the bytes of its record.",
     hint: hints::APPEND_POSITION,
 };
 
+const REOPENED: Rule = Rule {
+    why: "after replay, the offset of the next record is the end of the log, even if the log ends with a tombstone.",
+    hint: hints::APPEND_POSITION,
+};
+
 const TRUNCATED: Rule = Rule {
-    why: "`ulimit` may have left a torn record. After recovery, the offset of the next record is the end of the truncated log.",
+    why: "the limit on the file size may have left a torn record. After recovery, the offset of the next record is the end of the truncated log.",
     hint: hints::APPEND_POSITION,
 };
 
@@ -33,25 +38,34 @@ const APPENDED_AFTER_COMPACTION: Rule = Rule {
     hint: hints::NEW_OFFSETS,
 };
 
-/// One line of the input of `batch`.
-struct Line {
-    command: String,
-    /// The correct reply to a `get`, and the rule that another reply breaks.
-    check: Option<(Reply, &'static Rule)>,
+/// Something that happens to the store.
+pub(in crate::lessons) enum Step {
+    Set(String, String),
+    Remove(String),
+    /// A key, its correct value, and the rule that another reply breaks.
+    Get(String, Option<String>, &'static Rule),
+    /// A new process opens the store.
+    Restart,
+    /// The disk fills up during a write of this value. Then a new process opens the store.
+    TornWrite(String),
 }
 
-impl Line {
-    fn write(command: impl Into<String>) -> Self {
-        Self {
-            command: command.into(),
-            check: None,
-        }
+impl Step {
+    fn set(key: &str, value: &str) -> Self {
+        Self::Set(key.into(), value.into())
     }
 
-    fn get(key: &str, value: Option<&str>, rule: &'static Rule) -> Self {
-        Self {
-            command: format!("get {key}"),
-            check: Some((Reply::value(value), rule)),
+    fn get(key: &str, value: &str, rule: &'static Rule) -> Self {
+        Self::Get(key.into(), Some(value.into()), rule)
+    }
+
+    /// Returns the line for `batch`, or `None` if the step ends the process.
+    fn line(&self) -> Option<String> {
+        match self {
+            Self::Set(key, value) => Some(format!("set {key} {value}")),
+            Self::Remove(key) => Some(format!("rm {key}")),
+            Self::Get(key, ..) => Some(format!("get {key}")),
+            Self::Restart | Self::TornWrite(_) => None,
         }
     }
 }
@@ -60,13 +74,19 @@ pub(super) fn run(trial: &Trial) -> StageResult {
     let mut store = new_store(trial)?;
     let output = store.run(&["batch"])?;
     if output.status == Status::Code(2) && has_server(trial)? {
-        return through_server(trial);
+        let steps = Vec::from_iter(appends().into_iter().chain(compactions()));
+        server::offsets::play(trial, &steps)?;
+        return Ok(Some("through your server".into()));
     }
     store.check(&output, &[Reply::silent(0)])?;
 
-    after_writes(trial)?;
-    after_torn_write(trial)?;
-    after_compactions(trial)?;
+    play(&mut new_store(trial)?, &appends())?;
+
+    let mut store = new_store(trial)?;
+    play(&mut store, &compactions())?;
+    let why = "one process set a key 100 times to a value of 100 kB. It must compact after a write, not only at startup.";
+    expect_small_directory(&mut store, why)?;
+
     without_replay(trial)?;
     Ok(None)
 }
@@ -81,63 +101,58 @@ fn has_server(trial: &Trial) -> StageResult<bool> {
     Ok(server.connect().is_ok())
 }
 
-/// Tests a program in which the server of milestone 3 has replaced `batch`.
-fn through_server(trial: &Trial) -> StageResult {
-    let lesson = lessons::find("3").expect("milestone 3 exists");
-    let stage = lesson.stage("compaction").map_err(Stop::CannotTest)?;
-    (stage.run)(trial)?;
-    Ok(Some("through your server".into()))
-}
-
-fn after_writes(trial: &Trial) -> StageResult<()> {
-    let lines = [
-        Line::write("set a 1"),
-        Line::get("a", Some("1"), &APPENDED),
+/// Returns reads after each kind of write, and after each way to open a log.
+fn appends() -> Vec<Step> {
+    vec![
+        Step::set("a", "1"),
+        Step::get("a", "1", &APPENDED),
         // This value has more bytes than characters.
-        Line::write("set b é漢🦀"),
-        Line::get("b", Some("é漢🦀"), &APPENDED),
-        Line::write("set c 333"),
-        Line::get("c", Some("333"), &APPENDED),
-        Line::write("rm b"),
-        Line::get("b", None, &APPENDED),
-        Line::write("set a 4444"),
-        Line::get("a", Some("4444"), &APPENDED),
-    ];
-    expect_replies(&mut new_store(trial)?, &lines)
+        Step::set("b", "é漢🦀"),
+        Step::get("b", "é漢🦀", &APPENDED),
+        Step::set("c", "333"),
+        Step::get("c", "333", &APPENDED),
+        Step::Remove("b".into()),
+        Step::Get("b".into(), None, &APPENDED),
+        Step::set("a", "4444"),
+        Step::get("a", "4444", &APPENDED),
+        Step::Remove("a".into()),
+        Step::Restart,
+        Step::set("d", "55555"),
+        Step::get("d", "55555", &REOPENED),
+        Step::TornWrite(large(1)),
+        Step::set("e", "666666"),
+        Step::get("e", "666666", &TRUNCATED),
+    ]
 }
 
-fn after_torn_write(trial: &Trial) -> StageResult<()> {
-    let mut store = new_store(trial)?;
-    store.set("a", "1")?;
-    store.run_with_small_disk(&["set", "torn", &large(1)])?;
-
-    let lines = [
-        Line::write("set b 22"),
-        Line::get("b", Some("22"), &TRUNCATED),
-    ];
-    expect_replies(&mut store, &lines)
-}
-
-/// Reads an old and a new record after each overwrite, because any of them may start a compaction.
-fn after_compactions(trial: &Trial) -> StageResult<()> {
+/// Returns reads of an old and a new record after each overwrite, because any of them may start a
+/// compaction.
+fn compactions() -> Vec<Step> {
     // The record of `moved` follows garbage, so a compaction changes its offset.
-    let mut lines = Vec::from(["set a 0", "set moved here"].map(Line::write));
+    let mut steps = vec![Step::set("a", "0"), Step::set("moved", "here")];
     for number in 1..=OVERWRITES {
         let value = large(number);
         let key = format!("new-{number}");
-        lines.extend([
-            Line::write(format!("set a {value}")),
-            Line::get("moved", Some("here"), &MOVED),
-            Line::get("a", Some(&value), &MOVED),
-            Line::write(format!("set {key} {number}")),
-            Line::get(&key, Some(&number.to_string()), &APPENDED_AFTER_COMPACTION),
+        steps.extend([
+            Step::set("a", &value),
+            Step::get("moved", "here", &MOVED),
+            Step::get("a", &value, &MOVED),
+            Step::set(&key, &number.to_string()),
+            Step::get(&key, &number.to_string(), &APPENDED_AFTER_COMPACTION),
         ]);
     }
+    steps
+}
 
-    let mut store = new_store(trial)?;
-    expect_replies(&mut store, &lines)?;
-    let why = "one process set a key 100 times to a value of 100 kB. It must compact after a write, not only at startup.";
-    expect_small_directory(&mut store, why)
+/// Runs `batch` once for each process that the steps describe.
+fn play(store: &mut Store<'_>, steps: &[Step]) -> StageResult<()> {
+    for process in steps.split_inclusive(|step| step.line().is_none()) {
+        expect_replies(store, process)?;
+        if let Some(Step::TornWrite(value)) = process.last() {
+            store.run_with_small_disk(&["set", "torn", value])?;
+        }
+    }
+    Ok(())
 }
 
 /// Checks that `get` uses the keydir. A program that replays the log for each command never uses
@@ -174,14 +189,14 @@ fn bytes_read(store: &mut Store<'_>, gets: usize) -> StageResult<u64> {
     Ok(count.parse().unwrap_or(0))
 }
 
-/// Runs `batch` on the `lines`, and fails at the first wrong reply.
-fn expect_replies(store: &mut Store<'_>, lines: &[Line]) -> StageResult<()> {
+/// Runs `batch` on the steps of one process, and fails at the first wrong reply.
+fn expect_replies(store: &mut Store<'_>, steps: &[Step]) -> StageResult<()> {
     /// The number of commands that a failure shows.
     const SHOWN: usize = 6;
 
-    let input =
-        |lines: &[Line]| String::from_iter(lines.iter().map(|it| it.command.clone() + "\n"));
-    let output = store.run_with_input(&store.batch(), &input(lines))?;
+    let lines = Vec::from_iter(steps.iter().filter_map(Step::line));
+    let input = |lines: &[String]| lines.join("\n") + "\n";
+    let output = store.run_with_input(&store.batch(), &input(&lines))?;
 
     let mut replies = output.stdout.split_inclusive('\n');
     let with_stdout = |stdout: &str| Output {
@@ -189,10 +204,11 @@ fn expect_replies(store: &mut Store<'_>, lines: &[Line]) -> StageResult<()> {
         stdout: stdout.to_owned(),
         stderr: output.stderr.clone(),
     };
-    for (index, line) in lines.iter().enumerate() {
-        let Some((reply, rule)) = &line.check else {
+    for (index, step) in steps.iter().enumerate() {
+        let Step::Get(_, value, rule) = step else {
             continue;
         };
+        let reply = Reply::value(value.as_deref());
         let printed = replies.next().unwrap_or_default();
         if reply.is_printed_as(printed) {
             continue;
@@ -215,7 +231,7 @@ fn expect_replies(store: &mut Store<'_>, lines: &[Line]) -> StageResult<()> {
     )
 }
 
-fn describe(number: usize, line: &Line) -> String {
-    let words = Vec::from_iter(line.command.split(' '));
+fn describe(number: usize, line: &str) -> String {
+    let words = Vec::from_iter(line.split(' '));
     format!("line {number}: {}", super::store::for_shell(&words))
 }

@@ -23,8 +23,6 @@ const LARGE_LENGTH: usize = 100_000;
 const TIME_LIMIT: Duration = Duration::from_secs(30);
 /// The time limit for a process that executes hundreds of commands.
 const BATCH_TIME_LIMIT: Duration = Duration::from_secs(120);
-/// The file in the directory of the trial from which `batch` reads.
-const INPUT: &str = "commands.txt";
 
 /// Returns a value of 100 kB: `number` with leading zeros.
 pub(super) fn large(number: usize) -> String {
@@ -118,6 +116,8 @@ pub(super) struct Store<'a> {
     directory: TempDir,
     /// The files before the first command.
     initial: Files,
+    /// The number of commands that have got standard input.
+    inputs: usize,
     /// The following fields become those of the [`Failure`].
     pub(super) timeline: Vec<String>,
     pub(super) commands: Vec<String>,
@@ -137,6 +137,7 @@ impl<'a> Store<'a> {
             trial,
             directory,
             initial: files,
+            inputs: 0,
             timeline: Vec::new(),
             commands: Vec::new(),
             why: why.to_owned(),
@@ -198,18 +199,27 @@ impl<'a> Store<'a> {
 
     /// Runs the shell command `line` with this standard input.
     pub(super) fn run_with_input(&mut self, line: &str, input: &str) -> io::Result<Output> {
+        self.inputs += 1;
         self.write_input(input)?;
-        self.commands.push(format!("{line} < {INPUT}"));
+        self.commands
+            .push(format!("{line} < {}", self.input_file()));
 
         let mut shell = self.trial.program.with_environment(Command::new("bash"));
         shell.args(["-c", line]).current_dir(self.path());
-        shell.stdin(fs::File::open(self.trial.directory.join(INPUT))?);
+        shell.stdin(fs::File::open(
+            self.trial.directory.join(self.input_file()),
+        )?);
         Process::run_with_input(&mut shell, BATCH_TIME_LIMIT)
     }
 
-    /// Replaces the input that the commands of a failure read.
+    /// Returns the file in the directory of the trial that has the last input.
+    fn input_file(&self) -> String {
+        format!("commands-{}.txt", self.inputs)
+    }
+
+    /// Replaces the input that the last command of a failure reads.
     pub(super) fn write_input(&self, input: &str) -> io::Result<()> {
-        fs::write(self.trial.directory.join(INPUT), input)
+        fs::write(self.trial.directory.join(self.input_file()), input)
     }
 
     /// Lets the last command of a failure print only the end of its output.

@@ -58,7 +58,7 @@ const ENGINES_CHECK: Check = Check {
         why: "`Store` and `BTreeMap<String, String>` implement the trait `Engine`, and give the same results. A store keeps its files in its own directory.",
         hint: Hint {
             question: "Does lib.rs export the names of the page? What does `None` in a batch do to `get` and `keys`?",
-            idea: "Copy the trait from the page, implement it twice, and export it with `pub use`. `None` removes the key. Join each file name to the directory, also in the compaction.",
+            idea: "Copy the trait from the page, implement it twice, and export it with `pub use`. `None` removes the key. Call your own method as `Store::get(self, key)`, or the trait's calls itself. Join each file name to the directory, also in the compaction.",
             solution: ("3/rust/src/engine.rs", "impl Engine for BTreeMap"),
         },
     },

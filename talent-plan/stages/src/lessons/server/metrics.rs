@@ -212,11 +212,7 @@ pub(super) fn disk_error(trial: &Trial) -> StageResult {
     let (mut session, client) = Session::start_with(&trial, &DISK_ERROR, env, &prefix)?;
     session.call(client, &["SET", "a", "1"], OK)?;
 
-    session.note(&format!(
-        "from now on, a file can have only {FILE_SIZE_LIMIT} bytes"
-    ));
-    session.add_command(&format!("prlimit --pid $PID --fsize={FILE_SIZE_LIMIT}"));
-    session.server.limit_file_size(FILE_SIZE_LIMIT)?;
+    session.limit_file_size(FILE_SIZE_LIMIT)?;
     session.send(client, &["SET", "a", &"x".repeat(1_000_000)]);
     session.expect_one_of(client, &[ERROR, CLOSED])?;
     expect_in_log(&mut session, "the cause", "file too large", InLog::Present)?;

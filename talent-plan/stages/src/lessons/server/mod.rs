@@ -4,6 +4,7 @@
 mod batch;
 mod commit;
 mod metrics;
+pub(super) mod offsets;
 mod protocol;
 mod running;
 mod session;

@@ -228,6 +228,13 @@ impl<'a> Session<'a> {
         self.script.push(format!("shell({command:?})"));
     }
 
+    /// Limits the size of each file that the running server writes.
+    pub(super) fn limit_file_size(&mut self, bytes: u64) -> StageResult<()> {
+        self.note(&format!("from now on, a file can have only {bytes} bytes"));
+        self.add_command(&format!("prlimit --pid $PID --fsize={bytes}"));
+        Ok(self.server.limit_file_size(bytes)?)
+    }
+
     /// Writes the script, and returns a failure of the current rule.
     pub(super) fn fail(&self, expected: &str, got: &str) -> Stop {
         let attempts = if self.is_race { 20 } else { 1 };
