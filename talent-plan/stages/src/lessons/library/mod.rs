@@ -22,11 +22,6 @@ pub(super) const LESSON: Lesson = Lesson {
     series: "store",
     stages: &[
         Stage {
-            name: "torn-batch",
-            title: "a batch is cut off at each byte",
-            run: |trial| TORN_BATCH.run(trial),
-        },
-        Stage {
             name: "commands",
             title: "commands run on any engine, even a failing one",
             run: |trial| COMMANDS.run(trial),
@@ -35,6 +30,11 @@ pub(super) const LESSON: Lesson = Lesson {
             name: "listen",
             title: "the server hands its requests to the caller",
             run: |trial| LISTEN.run(trial),
+        },
+        Stage {
+            name: "torn-batch",
+            title: "a batch is cut off at each byte",
+            run: |trial| TORN_BATCH.run(trial),
         },
     ],
 };
