@@ -193,6 +193,15 @@ impl StateDirs {
         &self.0.options.memory
     }
 
+    /// Returns true while a snapshot's engine waits for the memory of the one that it replaces.
+    pub(crate) fn is_being_replaced(&self) -> bool {
+        let directories = self.0.directories.lock();
+        matches!(
+            directories.live.engine,
+            Err(storage::Error::Poisoned { .. })
+        )
+    }
+
     /// Returns the damage that the engine in use has found in the background.
     pub(crate) fn damage(&self) -> Option<storage::Error> {
         let directories = self.0.directories.lock();
@@ -374,7 +383,7 @@ impl StagedEngine {
         while is_in_memory.as_ref().is_some_and(|check| check()) {
             if Instant::now() >= deadline {
                 tracing::warn!(
-                    "a backup or a long read still uses the replaced state, so this node may exceed its memory budget"
+                    "a long read still uses the replaced state, so this node may exceed its memory budget"
                 );
                 break;
             }

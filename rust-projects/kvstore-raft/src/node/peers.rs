@@ -410,7 +410,7 @@ pub(crate) struct Service {
     pub(crate) shared: Shared,
     pub(crate) inbox: NodeHandle,
     /// The engines that receive snapshots; missing while the node starts or stops.
-    states: Weak<OnceLock<StateDirs>>,
+    pub(crate) states: Weak<OnceLock<StateDirs>>,
     /// Held while a snapshot is received, so that the node receives only one at a time.
     turn: tokio::sync::Mutex<()>,
     log_limiter: LogRateLimiter,
@@ -581,7 +581,8 @@ impl Peer for Service {
             message: None,
             data,
         };
-        let pieces = ReceiverStream::new(snapshots::pieces(snapshot));
+        let full = snapshots::wait_for_full_follower(self.shared.clone(), self.states.clone());
+        let pieces = ReceiverStream::new(snapshots::pieces(snapshot, full));
         Ok(Response::new(Box::pin(
             pieces.map(move |piece| piece.map(chunk)),
         )))

@@ -2,7 +2,7 @@
 //! receiver writes to an engine beside the one in use. Neither keeps more than a few MiB in memory.
 
 use std::error::Error;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,16 +10,16 @@ use proto::peer as pb;
 use proto::peer::peer_client::PeerClient;
 use raft::SnapshotMeta;
 use replica::{CHUNK_BYTES, ReceivedSnapshot, Snapshot, SnapshotReceiver, StateMachineError};
+use storage::pool::Pressure;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Status, Streaming};
 
+use super::cluster_state::Shared;
 use crate::data_dir::engines::StateDirs;
 use crate::system::on_new_thread;
 
-/// Maximum number of chunks that are read before the consumer takes them.
-const QUEUE: usize = 2;
 /// Maximum number of received chunks that wait for the disk. They keep the sender busy while the
 /// receiver syncs.
 const RECEIVE_QUEUE: usize = 32;
@@ -30,26 +30,84 @@ const STALLED: Duration = Duration::from_secs(30);
 const DISK_TIMEOUT: Duration = Duration::from_secs(600);
 /// Time within which a peer must begin to send a requested snapshot.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
+/// Interval at which the reader of a snapshot checks the node's memory.
+const MEMORY_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Reads a snapshot on a separate thread, a few chunks ahead of the consumer.
-pub(crate) fn pieces(snapshot: Snapshot) -> mpsc::Receiver<Result<Bytes, Status>> {
-    let (pieces, receiver) = mpsc::channel(QUEUE);
-    let errors = pieces.clone();
+const FULL_FOLLOWER: &str = "a backup or snapshot was cancelled, because this follower needs the \
+    memory of the keys that have changed since it began: back up the leader or to a faster disk, or raise --max-memory";
+
+/// The chunks of a snapshot that is being read.
+pub(crate) type Pieces = mpsc::Receiver<Result<Bytes, Status>>;
+
+/// Reads a snapshot a few chunks ahead of the consumer. Ends with an error when `memory_is_needed`
+/// completes.
+pub(crate) fn pieces(
+    snapshot: Snapshot,
+    memory_is_needed: impl Future<Output = ()> + Send + 'static,
+) -> Pieces {
+    let (pieces, receiver) = mpsc::channel(1);
+    tokio::spawn(async move {
+        let result = tokio::select! {
+            result = read(snapshot, &pieces) => result,
+            () = memory_is_needed => {
+                tracing::warn!("{FULL_FOLLOWER}");
+                Err(Status::resource_exhausted(FULL_FOLLOWER))
+            }
+        };
+        if let Err(status) = result {
+            let _ = pieces.send(Err(status)).await;
+        }
+    });
+    receiver
+}
+
+/// Passes the chunks to `pieces`. They are read on a separate thread, which closes the snapshot if
+/// this future is dropped.
+async fn read(
+    snapshot: Snapshot,
+    pieces: &mpsc::Sender<Result<Bytes, Status>>,
+) -> Result<(), Status> {
+    let (sender, mut chunks) = mpsc::channel(1);
     let reader = on_new_thread(move || {
-        for piece in snapshot.chunks(CHUNK_BYTES) {
-            let piece = piece.map_err(|error| Status::internal(error.to_string()));
-            if pieces.blocking_send(piece).is_err() {
+        for chunk in snapshot.chunks(CHUNK_BYTES) {
+            if sender.blocking_send(chunk).is_err() {
                 return;
             }
         }
     });
 
-    tokio::spawn(async move {
-        if let Err(error) = reader.await {
-            let _ = errors.send(Err(Status::internal(error.to_string()))).await;
-        }
-    });
-    receiver
+    while let Ok(slot) = pieces.reserve().await {
+        let Some(chunk) = chunks.recv().await else {
+            break;
+        };
+        slot.send(chunk.map_err(|error| Status::internal(error.to_string())));
+    }
+
+    drop(chunks);
+    reader
+        .await
+        .map_err(|error| Status::internal(error.to_string()))
+}
+
+/// Waits until this node follows a leader, and needs the memory that open snapshots keep. A leader
+/// would refuse writes, but a follower must take its leader's entries and snapshots.
+pub(crate) async fn wait_for_full_follower(shared: Shared, states: Weak<OnceLock<StateDirs>>) {
+    let follows = || {
+        let view = shared.read();
+        let leader = view.leadership.leader;
+        leader.is_some_and(|leader| leader != view.identity.node)
+    };
+    let is_full = |states: &StateDirs| {
+        states.is_being_replaced()
+            || (states.memory().pressure() == Pressure::Exhausted && follows())
+    };
+
+    while !states
+        .upgrade()
+        .is_some_and(|it| it.get().is_some_and(is_full))
+    {
+        tokio::time::sleep(MEMORY_INTERVAL).await;
+    }
 }
 
 /// Sends a snapshot to a peer, together with the Raft message that announces it.
@@ -69,7 +127,7 @@ pub(crate) async fn send(
 /// returns the error.
 async fn feed(stream: mpsc::Sender<pb::Chunk>, message: pb::Message, snapshot: Snapshot) -> Status {
     let mut message = Some(message);
-    let mut pieces = pieces(snapshot);
+    let mut pieces = pieces(snapshot, std::future::pending());
     while let Some(piece) = pieces.recv().await {
         let data = match piece {
             Ok(data) => data,

@@ -154,6 +154,7 @@ impl Services {
             shared: self.shared.clone(),
             inbox: self.inbox.clone(),
             data_dir: config.data_dir.clone(),
+            states: peer.states.clone(),
         };
         let members = Routes::new(peer.server()).add_service(admin.server());
 

@@ -1,25 +1,26 @@
 //! The admin service for operators: status, changes of the membership, and backups.
 
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use proto::admin as pb;
 use proto::admin::admin_server::{Admin, AdminServer};
 use raft::{NodeId, Refused};
 use redis_replica::Answer;
-use replica::{AdminCommand, Member, Registry, Snapshot};
+use replica::{AdminCommand, Member, Registry};
 use storage::file::{FileSystem, RealFs};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
 use crate::auth::authentication::ProofError;
+use crate::data_dir::engines::StateDirs;
 use crate::metrics::Metrics;
 use crate::node::cluster_state::Shared;
 use crate::node::request_queue::{NodeHandle, Report};
-use crate::node::snapshots::pieces;
+use crate::node::snapshots::{Pieces, pieces, wait_for_full_follower};
 use crate::services::http::survey::encode_capacity;
 use crate::system::now_ms;
 use crate::transport::admin_client::LEADER;
@@ -34,6 +35,7 @@ pub(crate) struct AdminService {
     pub(crate) shared: Shared,
     pub(crate) inbox: NodeHandle,
     pub(crate) data_dir: PathBuf,
+    pub(crate) states: Weak<OnceLock<StateDirs>>,
 }
 
 impl AdminService {
@@ -278,11 +280,12 @@ impl Admin for AdminService {
             format: replica::FORMAT.into(),
         };
 
+        let full = wait_for_full_follower(self.shared.clone(), self.states.clone());
         let (parts, receiver) = mpsc::channel(2);
         tokio::spawn(feed(
             parts,
             head,
-            snapshot,
+            pieces(snapshot, full),
             Arc::clone(self.inbox.metrics()),
         ));
         Ok(Response::new(ReceiverStream::new(receiver)))
@@ -296,12 +299,11 @@ const NO_LEADER_FOR_BACKUP: &str = "this node has no leader, so it may lack ackn
 async fn feed(
     parts: mpsc::Sender<Result<pb::BackupPart, Status>>,
     head: pb::BackupHead,
-    snapshot: Snapshot,
+    mut pieces: Pieces,
     metrics: Arc<Metrics>,
 ) {
     use pb::backup_part::Part;
     let part = |part| pb::BackupPart { part: Some(part) };
-    let mut pieces = pieces(snapshot);
     let mut next = Some(Ok(part(Part::Head(head))));
     while let Some(sending) = next {
         let has_failed = sending.is_err();

@@ -6,7 +6,7 @@ use resp::Reply;
 use test_support::memory_budget::{self, OPTION};
 use test_support::{Cluster, call, connect, info_number, memory_bytes, wait_until};
 
-use crate::support::start_cluster;
+use crate::support::{operator, start_cluster};
 
 #[test]
 #[ignore = "slow"]
@@ -123,4 +123,72 @@ fn full_node_installs_a_snapshot_within_its_budget() {
     assert!(cluster.data_dir(follower).join("STATE").exists());
     let peak_mib = memory_bytes(cluster.pid(follower), "VmHWM") >> 20;
     assert!(peak_mib <= 220, "{peak_mib} MiB");
+}
+
+/// Number of long keys that fill more than half of a node's index.
+const LONG_KEYS: u32 = 2200;
+
+fn long_key(number: u32) -> String {
+    format!("{number}:{}", "x".repeat(40_000))
+}
+
+/// Calls `change` with a leader and a follower, whose backup has stalled and must be cancelled.
+fn check_stalled_backup(change: impl FnOnce(&mut Cluster, usize, usize)) {
+    let mut cluster = start_cluster(3, &format!("{OPTION} --election-timeout-ms=5000"));
+    let leader = cluster.leader();
+    let follower = leader % 3 + 1;
+    let mut client = connect(cluster.port(leader));
+    for number in 0..LONG_KEYS {
+        assert_eq!(
+            call(&mut client, &["SET", &long_key(number), "1"]),
+            Reply::OK
+        );
+    }
+
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let operator = operator(&cluster, follower);
+    let (_, mut backup) = runtime.block_on(operator.backup(false)).unwrap();
+
+    change(&mut cluster, leader, follower);
+    assert_eq!(call(&mut client, &["SET", "last", "1"]), Reply::OK);
+    wait_until("the follower has the last key", || {
+        cluster.ask(follower, &["GET", "last"]) == Reply::bulk("1")
+    });
+    let peak_mib = memory_bytes(cluster.pid(follower), "VmHWM") >> 20;
+    assert!(peak_mib <= 256, "{peak_mib} MiB");
+
+    let error = loop {
+        match runtime.block_on(backup.message()) {
+            Ok(part) => assert!(part.is_some(), "the backup is complete"),
+            Err(error) => break error,
+        }
+    };
+    assert!(error.message().contains("back up the leader"), "{error}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn follower_cancels_a_stalled_backup_that_keeps_too_many_keys() {
+    check_stalled_backup(|cluster, leader, _| {
+        let mut client = connect(cluster.port(leader));
+        for number in 0..LONG_KEYS {
+            let request = ["RENAME", &long_key(number), &long_key(number + LONG_KEYS)];
+            assert_eq!(call(&mut client, &request), Reply::OK);
+        }
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn follower_cancels_a_stalled_backup_to_install_a_snapshot() {
+    check_stalled_backup(|cluster, leader, follower| {
+        // The follower misses more entries than the leader's log keeps.
+        assert!(cluster.node(follower).pause());
+        for _ in 0..150 {
+            let reply = cluster.ask(leader, &["SET", "large", &"x".repeat(1 << 19)]);
+            assert_eq!(reply, Reply::OK);
+        }
+        assert!(cluster.node(follower).resume());
+        cluster.wait_for_log(follower, "snapshot installed");
+    });
 }
