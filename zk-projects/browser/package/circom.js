@@ -8,6 +8,9 @@ const ASSERTION_FAILED = 4;
 /** Largest length of a message of the program. */
 const MAX_MESSAGE_BYTES = 1000;
 
+/** The latest generator. While it is in memory, V8 reuses its optimised code for the same bytes. */
+const kept = {};
+
 /** Returns a .wtns file. `signals` is the result of `readSignals`. `log` is optional, and gets the lines of circom's `log()`. */
 export async function computeWitness(wasm, signals, log) {
   try {
@@ -37,6 +40,8 @@ async function start(wasm, log) {
   if (!WebAssembly.Module.exports(module).some(({ name }) => name === "getFieldNumLen32")) {
     throw unusable("wasm", "it is not a witness generator of circom 2");
   }
+
+  kept.module = module;
 
   const runtime = hostFunctions(module, () => circuit, log);
   const { exports: circuit } = await WebAssembly.instantiate(module, { runtime });

@@ -73,7 +73,7 @@ export class ProvingKey {
 
   #quotient(wires) {
     const { start, end } = this.section(COEFFICIENTS);
-    return this.pool.run("bytes", async () => ["quotient", this.summary, await this.file.read(start, end), wires]);
+    return this.pool.run("bytes", async () => ["quotient", this.summary.slice(), await this.file.read(start, end), wires.slice()]);
   }
 
   /** Multiplies the points of a list by scalars. Returns a sum for each piece of the list. */

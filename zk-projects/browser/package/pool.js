@@ -40,9 +40,9 @@ class Thread {
   #current;
   #isAvailable = true;
 
-  async run(job, log) {
+  async run(job, log, moved) {
     if (this.#isAvailable && !this.#worker) this.#isAvailable = await this.#start();
-    return this.#isAvailable ? this.#send(job, log) : runJob(job, log);
+    return this.#isAvailable ? this.#send(job, log, moved) : runJob(job, log);
   }
 
   /** Returns whether the worker has started. Some browsers throw, and others report an error later. */
@@ -56,13 +56,13 @@ class Thread {
     }
   }
 
-  async #send(job, log) {
+  async #send(job, log, moved = []) {
     try {
       // Only a busy worker keeps Node.js alive.
       this.#worker.ref?.();
       return await new Promise((resolve, reject) => {
         this.#current = { resolve, reject, log };
-        this.#worker.postMessage({ ...job, hasLog: Boolean(log) });
+        this.#worker.postMessage({ ...job, hasLog: Boolean(log) }, moved);
       });
     } finally {
       this.#worker?.unref?.();
@@ -110,12 +110,14 @@ class Pool {
 
   /**
    * Runs a job as soon as a thread is free. `values` can be a function that loads them, so that
-   * a waiting job needs no memory.
+   * a waiting job needs no memory. Its arrays move to the thread, so they must be copies.
    */
   run(kind, values, log) {
     return this.#threads.use(async (thread) => {
-      const loaded = typeof values === "function" ? await values() : values;
-      return thread.run({ module: await compile(), kind, values: loaded }, log);
+      const isLoaded = typeof values === "function";
+      const loaded = isLoaded ? await values() : values;
+      const moved = isLoaded ? loaded.filter(ArrayBuffer.isView).map(({ buffer }) => buffer) : [];
+      return thread.run({ module: await compile(), kind, values: loaded }, log, moved);
     });
   }
 }

@@ -17,9 +17,9 @@ use ark_bn254::Fr;
 use ark_ec::CurveGroup;
 use ark_ec::short_weierstrass::{Affine, Projective};
 use ark_ff::Zero;
-use curves::encoding::{Point, SCALAR_BYTES, read_plain};
-use curves::msm::msm;
-use curves::{Bn254, Group, ScalarField};
+use curves::encoding::{EncodingError, Point, SCALAR_BYTES, read_plain, read_scalar};
+use curves::msm::msm_of_integers;
+use curves::{Bn254, Group, ScalarField, Wiped};
 use ptau::binary::{Cursor, FormatError, List};
 use ptau::ceremony::secret;
 use ptau::elements::read_point_list;
@@ -74,10 +74,10 @@ pub fn quotient(key: &KeySummary, coefficients: &[u8], wires: &[u8]) -> Result<V
 /// A point or a scalar is invalid, or their numbers differ.
 pub fn sum<P: Group>(points: &[u8], scalars: &[u8]) -> Result<Vec<u8>, FormatError> {
     let points = read_points::<Affine<P>>(points)?;
-    let scalars = read_scalars(scalars, points.len())?;
+    let scalars = read_values(scalars, points.len(), read_scalar::<P::ScalarField>)?;
 
     let mut bytes = Vec::new();
-    let sum = msm(&points, &scalars).into_affine();
+    let sum = msm_of_integers(&points, &Wiped(scalars)).into_affine();
     sum.write_montgomery(&mut bytes);
     Ok(bytes)
 }
@@ -126,11 +126,18 @@ pub fn read_scalars<F: ScalarField>(
     bytes: &[u8],
     count: usize,
 ) -> Result<Zeroizing<Vec<F>>, FormatError> {
+    read_values(bytes, count, read_plain).map(Zeroizing::new)
+}
+
+fn read_values<T: Clone + Default + Send>(
+    bytes: &[u8],
+    count: usize,
+    read: impl Fn(&[u8]) -> Result<T, EncodingError> + Sync,
+) -> Result<Vec<T>, FormatError> {
     let list = List::new(Cursor::new("wtns", bytes, 0), count, SCALAR_BYTES, "values")?;
-    let scalars = list.read(|cursor| {
-        read_plain(cursor.take(SCALAR_BYTES)?).map_err(|error| cursor.error(error.to_string()))
-    })?;
-    Ok(Zeroizing::new(scalars))
+    list.read(|cursor| {
+        read(cursor.take(SCALAR_BYTES)?).map_err(|error| cursor.error(error.to_string()))
+    })
 }
 
 fn read_points<P: Point>(bytes: &[u8]) -> Result<Vec<P>, FormatError> {

@@ -26,6 +26,7 @@ use rayon::prelude::*;
 use crate::affine::are_on_curve;
 use crate::backend::Backend;
 use crate::group::LaneGroup;
+use crate::scalar::Scalar;
 use crate::{Group, ScalarField};
 
 /// Size in bytes of a scalar.
@@ -249,6 +250,16 @@ fn write_words<const N: usize>(number: &BigInt<N>, out: &mut Vec<u8>) {
 #[inline]
 pub fn read_plain<F: ScalarField>(bytes: &[u8]) -> Result<F, EncodingError> {
     read_below(F::MODULUS, bytes).map(F::from_integer)
+}
+
+/// Works like [`read_plain`] for a number that only multiplies points, and needs no conversion.
+///
+/// # Errors
+///
+/// [`EncodingError::NotReduced`].
+#[inline]
+pub fn read_scalar<F: ScalarField>(bytes: &[u8]) -> Result<Scalar, EncodingError> {
+    read_below(F::MODULUS, bytes).map(Scalar::from_integer::<F>)
 }
 
 /// Appends a number of the scalar field in the plain form: little-endian, without a Montgomery

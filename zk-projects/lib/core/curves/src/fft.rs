@@ -390,7 +390,7 @@ impl<L: PrimeLanes<Field: ScalarField>> Tree<L> {
 }
 
 /// Computes the butterflies of a block. `twiddle` multiplies `(56 p, load 4)` by at most 1.02 p.
-/// The product is carried, and below `56 * 1.02 p / 69 + 1.001 p`, which is less than 1.9 p.
+/// The product is carried, and below `56 * 1.02 p / 69 + 1.03 p`, which is less than 1.9 p.
 #[inline(always)]
 fn butterflies<L: PrimeLanes, const FORWARD: bool>(
     low: &mut [L::Compact],

@@ -9,6 +9,7 @@
 //!
 //! [m87]: https://doi.org/10.1090/S0025-5718-1987-0866113-7
 
+use std::hint::black_box;
 use std::mem::swap;
 use std::ops::Range;
 
@@ -136,6 +137,13 @@ impl<L: Lanes<Field: Arithmetic>> Batch<L> {
 
     /// Adds one of the finite `points` to each of the first sums. The references fill whole blocks.
     pub(crate) fn add(&mut self, points: &[Point<L>], references: &[Reference]) {
+        // WebAssembly cannot prefetch. In this short loop, many loads wait for the memory at once.
+        if cfg!(target_family = "wasm") {
+            for reference in references {
+                black_box(points[reference.index()]);
+            }
+        }
+
         self.step(
             references.len() / L::LANES,
             #[inline(always)]

@@ -83,7 +83,7 @@ pub(crate) trait Lanes: Copy + Send + Sync + 'static {
     /// `plus` as for [`Self::reduce`]. The result is `(1.4 p, load 1)`, and 1.01 p more with
     /// `plus`.
     ///
-    /// In a prime field, `a` may be up to 64 p, and the result is below `a b / 69 p + 1.001 p`.
+    /// In a prime field, `a` may be up to 64 p, and the result is below `a b / 69 p + 1.03 p`.
     fn set_product(&mut self, a: &Self, b: &Self, plus: Option<&Self>);
     /// Like [`Self::set_product`], for `a^2 + plus`. Takes `a` of `(2.5 p, load 1)`.
     fn set_square(&mut self, a: &Self, plus: Option<&Self>);

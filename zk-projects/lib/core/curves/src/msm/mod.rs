@@ -162,9 +162,14 @@ fn digits(windows: &Windows, scalars: &[Scalar], indices: &[u32]) -> Digits {
 /// If there are not as many scalars as points.
 #[inline(never)]
 pub fn msm<P: Group>(points: &[Affine<P>], scalars: &[P::ScalarField]) -> Projective<P> {
-    let scalars = Scalar::from_elements(scalars);
-    let mut sum = P::sum(Windows::for_scalars(&[&scalars]));
-    sum.add(points, &scalars);
+    msm_of_integers(points, &Scalar::from_elements(scalars))
+}
+
+/// Works like [`msm`] for scalars that are integers already.
+#[inline(never)]
+pub fn msm_of_integers<P: Group>(points: &[Affine<P>], scalars: &[Scalar]) -> Projective<P> {
+    let mut sum = P::sum(Windows::for_scalars(&[scalars]));
+    sum.add(points, scalars);
     sum.finish()
 }
 
