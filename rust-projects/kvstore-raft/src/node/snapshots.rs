@@ -10,7 +10,7 @@ use proto::peer as pb;
 use proto::peer::peer_client::PeerClient;
 use raft::SnapshotMeta;
 use replica::{CHUNK_BYTES, ReceivedSnapshot, Snapshot, SnapshotReceiver, StateMachineError};
-use storage::pool::Pressure;
+use storage::pool::{MemoryPool, Part, Pressure};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
@@ -32,6 +32,8 @@ const DISK_TIMEOUT: Duration = Duration::from_secs(600);
 const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval at which the reader of a snapshot checks the node's memory.
 const MEMORY_INTERVAL: Duration = Duration::from_millis(10);
+/// Growth of a full index, in bytes, from which an open snapshot counts as its cause.
+const MIN_GROWTH_BYTES: u64 = 1 << 20;
 
 const FULL_FOLLOWER: &str = "a backup or snapshot was cancelled, because this follower needs the \
     memory of the keys that have changed since it began: back up the leader or to a faster disk, or raise --max-memory";
@@ -92,22 +94,30 @@ async fn read(
 /// Waits until this node follows a leader, and needs the memory that open snapshots keep. A leader
 /// would refuse writes, but a follower must take its leader's entries and snapshots.
 pub(crate) async fn wait_for_full_follower(shared: Shared, states: Weak<OnceLock<StateDirs>>) {
-    let follows = || {
-        let view = shared.read();
-        let leader = view.leadership.leader;
-        leader.is_some_and(|leader| leader != view.identity.node)
-    };
-    let is_full = |states: &StateDirs| {
-        states.is_being_replaced()
-            || (states.memory().pressure() == Pressure::Exhausted && follows())
-    };
-
-    while !states
-        .upgrade()
-        .is_some_and(|it| it.get().is_some_and(is_full))
-    {
+    let mut first_bytes = None;
+    loop {
+        if let Some(states) = states.upgrade().and_then(|states| states.get().cloned()) {
+            let first_bytes = *first_bytes.get_or_insert(states.memory().used(Part::Index));
+            let is_full = has_filled(states.memory(), first_bytes) && follows(&shared);
+            if is_full || states.is_being_replaced() {
+                return;
+            }
+        }
         tokio::time::sleep(MEMORY_INTERVAL).await;
     }
+}
+
+/// Returns true if the index has grown from `first_bytes`, and may not grow any further. If it was
+/// too large from the start, closing a snapshot frees nothing.
+fn has_filled(memory: &MemoryPool, first_bytes: u64) -> bool {
+    memory.pressure() == Pressure::Exhausted
+        && memory.used(Part::Index) > first_bytes + MIN_GROWTH_BYTES
+}
+
+fn follows(shared: &Shared) -> bool {
+    let view = shared.read();
+    let leader = view.leadership.leader;
+    leader.is_some_and(|leader| leader != view.identity.node)
 }
 
 /// Sends a snapshot to a peer, together with the Raft message that announces it.
@@ -243,6 +253,22 @@ pub(super) fn is_disk_full(status: &Status) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn index_that_was_too_large_before_cancels_no_backup() {
+        let memory = Arc::new(MemoryPool::default());
+        memory.set_ceilings(storage::pool::Ceilings {
+            total: 200 << 20,
+            resident: 160 << 20,
+        });
+        let index = memory.reserve(Part::Index);
+
+        index.resize(150 << 20);
+        assert!(!has_filled(&memory, 100 << 20));
+        index.resize(190 << 20);
+        assert!(has_filled(&memory, 100 << 20));
+        assert!(!has_filled(&memory, 190 << 20));
+    }
 
     #[tokio::test]
     async fn only_a_local_disk_error_counts_as_a_full_disk() {
