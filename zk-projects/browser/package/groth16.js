@@ -79,7 +79,7 @@ async function runCircuit({ pool, program }, wasm, signals, logger) {
   if (witness) return witness;
 
   debug("witness: WebAssembly");
-  return pool.run("witness", [generator, signals], log);
+  return pool.run("witness", [generator, signals], { log });
 }
 
 /** Returns an opened .wtns `file`, its `curve`, and the bytes of its `wires`. */

@@ -16,6 +16,11 @@ const H = { section: 9, ...G1 };
 /** Numbers of points in one job. Smaller pieces need more time for each point, and larger ones more memory. */
 const MIN_PIECE = 1 << 10;
 const MAX_PIECE = 1 << 17;
+/** The possible numbers of parts of the quotient, and the fewest rows that are worth a part. */
+const PARTS = [1, 2, 4];
+const MIN_PART = 1 << 11;
+/** Each part copies 200 bytes for every row of the circuit. This limits the rows in all copies. */
+const MAX_COPIED_ROWS = 1 << 21;
 
 /** A checked .zkey whose long sections stay in the file. */
 export class ProvingKey {
@@ -59,9 +64,8 @@ export class ProvingKey {
     const firstPrivate = (1 + this.sizes.publicSignals) * SCALAR_BYTES;
     const publicWires = wires.slice(SCALAR_BYTES, firstPrivate);
 
-    // The quotient comes first, because it is a single long job and H must wait for it.
     const [h, b, l, a] = await Promise.all([
-      this.#quotient(wires).then((scalars) => this.#sums(H, scalars)),
+      this.#quotient(wires).then((scalars) => this.#sums(H, scalars, this.pool.size)),
       this.#sums(B_G2, wires),
       this.#sums(L, wires.subarray(firstPrivate)),
       this.#sums(A, wires),
@@ -71,16 +75,32 @@ export class ProvingKey {
     return (await finish(new Uint8Array())) ?? finish(await this.#sums(B_G1, wires));
   }
 
-  #quotient(wires) {
+  /** Returns the scalars for H. Each of `count` parts computes every `count`-th one. */
+  async #quotient(wires) {
     const { start, end } = this.section(COEFFICIENTS);
-    return this.pool.run("bytes", async () => ["quotient", this.summary.slice(), await this.file.read(start, end), wires.slice()]);
+    const { domainSize } = this.sizes;
+    const most = Math.min(this.pool.size, domainSize / MIN_PART, MAX_COPIED_ROWS / domainSize);
+    const count = PARTS.findLast((parts) => parts <= most) ?? 1;
+
+    // These jobs come first, because H must wait for them.
+    const run = (load) => this.pool.run("bytes", load, { isUrgent: true });
+    const inParts = (operation, load) =>
+      Promise.all(Array.from({ length: count }, (_, index) => run(() => [operation, load(index), Uint8Array.of(index, count)])));
+
+    const rows = await run(async () => ["rows", this.summary.slice(), await this.file.read(start, end), wires.slice(), Uint8Array.of(count)]);
+    const bytes = rows.length / count;
+    const remainders = await inParts("interpolate", (index) => rows.slice(index * bytes, (index + 1) * bytes));
+    return interleave(await inParts("quotient", () => concat(remainders)));
   }
 
-  /** Multiplies the points of a list by scalars. Returns a sum for each piece of the list. */
-  async #sums({ section, operation, pointBytes }, scalars) {
+  /**
+   * Multiplies the points of a list by scalars. Returns a sum for each piece of the list. Most lists
+   * run beside others, and so need pieces for only half of the `threads`.
+   */
+  async #sums({ section, operation, pointBytes }, scalars, threads = Math.ceil(this.pool.size / 2)) {
     const { start } = this.section(section);
     const count = scalars.length / SCALAR_BYTES;
-    const piece = Math.min(Math.max(Math.ceil(count / this.pool.size), MIN_PIECE), MAX_PIECE);
+    const piece = Math.min(Math.max(Math.ceil(count / threads), MIN_PIECE), MAX_PIECE);
 
     const sums = [];
     for (let first = 0; first < count; first += piece) {
@@ -94,6 +114,19 @@ export class ProvingKey {
     }
     return concat(await Promise.all(sums));
   }
+}
+
+/** Joins lists of scalars: the first one of each list, then the second one, and so on. */
+function interleave(lists) {
+  const words = SCALAR_BYTES / Uint32Array.BYTES_PER_ELEMENT;
+  const joined = new Uint32Array((lists.length * lists[0].length) / Uint32Array.BYTES_PER_ELEMENT);
+  for (const [index, { buffer }] of lists.entries()) {
+    const list = new Uint32Array(buffer);
+    for (let from = 0, to = index * words; from < list.length; from += words, to += lists.length * words) {
+      for (let word = 0; word < words; word++) joined[to + word] = list[from + word];
+    }
+  }
+  return new Uint8Array(joined.buffer);
 }
 
 /** Blames the key for an invalid B: no witness can combine points of the subgroup to a point outside it. */

@@ -11,7 +11,7 @@ const WebWorker = globalThis.Worker;
 const NodeWorker = globalThis.process?.type === "renderer" ? undefined : builtin("worker_threads")?.Worker;
 const cores = builtin("os")?.availableParallelism() ?? globalThis.navigator?.hardwareConcurrency ?? 2;
 
-/** Lends each of its items to one task at a time. Tasks wait in the order of their arrival. */
+/** Lends each of its items to one task at a time. Tasks wait in the order of their arrival, except for urgent ones. */
 export class Lender {
   #free;
   #waiting = [];
@@ -20,8 +20,9 @@ export class Lender {
     this.#free = items;
   }
 
-  async use(task) {
-    const item = this.#free.length > 0 ? this.#free.pop() : await new Promise((resolve) => this.#waiting.push(resolve));
+  async use(task, isUrgent = false) {
+    const wait = (resolve) => (isUrgent ? this.#waiting.unshift(resolve) : this.#waiting.push(resolve));
+    const item = this.#free.length > 0 ? this.#free.pop() : await new Promise(wait);
     try {
       return await task(item);
     } finally {
@@ -112,13 +113,13 @@ class Pool {
    * Runs a job as soon as a thread is free. `values` can be a function that loads them, so that
    * a waiting job needs no memory. Its arrays move to the thread, so they must be copies.
    */
-  run(kind, values, log) {
+  run(kind, values, { log, isUrgent } = {}) {
     return this.#threads.use(async (thread) => {
       const isLoaded = typeof values === "function";
       const loaded = isLoaded ? await values() : values;
       const moved = isLoaded ? loaded.filter(ArrayBuffer.isView).map(({ buffer }) => buffer) : [];
       return thread.run({ module: await compile(), kind, values: loaded }, log, moved);
-    });
+    }, isUrgent);
   }
 }
 

@@ -22,12 +22,14 @@ use curves::Wiped;
 
 thread_local! {
     static ARGUMENTS: RefCell<Vec<Wiped<u8>>> = const { RefCell::new(Vec::new()) };
-    static RESULT: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
+    static RESULT: RefCell<Wiped<u8>> = const { RefCell::new(Wiped(Vec::new())) };
 }
 
-/// Adds an argument of `length` bytes to the next call, and returns its address.
+/// Adds an argument of `length` bytes to the next call, and returns its address. Wipes the last
+/// result, whose memory the call can then use.
 #[unsafe(no_mangle)]
 pub extern "C" fn argument(length: usize) -> *mut u8 {
+    RESULT.set(Wiped(Vec::new()));
     ARGUMENTS.with_borrow_mut(|arguments| arguments.push_mut(Wiped(vec![0; length])).as_mut_ptr())
 }
 
@@ -43,12 +45,12 @@ pub extern "C" fn run() -> isize {
     };
 
     let length = bytes.len().cast_signed();
-    RESULT.set(bytes);
+    RESULT.set(Wiped(bytes));
     sign * length
 }
 
 /// Returns the address of the last result.
 #[unsafe(no_mangle)]
 pub extern "C" fn result() -> *const u8 {
-    RESULT.with_borrow(Vec::as_ptr)
+    RESULT.with_borrow(|bytes| bytes.as_ptr())
 }

@@ -5,6 +5,7 @@ use std::str::{FromStr, from_utf8};
 
 use ark_bn254::{g1, g2};
 use ark_std::rand::SeedableRng;
+use curves::fft::parts::{Part, interpolate};
 use merkle_proof::{Identity, Membership};
 use proof::files::zkey::KeySummary;
 use proof::prove::split::{self, Sums};
@@ -25,8 +26,13 @@ pub(crate) fn run(arguments: &[&[u8]]) -> Result<Vec<u8>> {
     let random = &mut ChaCha20Rng::from_seed((*seed).try_into()?);
 
     match (from_utf8(name)?, arguments) {
-        ("quotient", [summary, coefficients, wires]) => {
-            split::quotient(&KeySummary::read(summary)?, coefficients, wires).map_err(unusable)
+        ("rows", [summary, coefficients, wires, [count]]) => {
+            let key = KeySummary::read(summary)?;
+            split::rows(&key, coefficients, wires, (*count).into()).map_err(unusable)
+        }
+        ("interpolate", [rows, [index, count]]) => Ok(interpolate(rows, part(*index, *count))),
+        ("quotient", [remainders, [index, count]]) => {
+            Ok(split::quotient(remainders, part(*index, *count)))
         }
         ("sum-g1", [points, scalars]) => split::sum::<g1::Config>(points, scalars).map_err(damaged),
         ("sum-g2", [points, scalars]) => split::sum::<g2::Config>(points, scalars).map_err(damaged),
@@ -35,6 +41,13 @@ pub(crate) fn run(arguments: &[&[u8]]) -> Result<Vec<u8>> {
             applications::password_witness(context, commitment, credentials)
         }
         (name, _) => Ok(run_for_json(name, arguments, random)?.into_bytes()),
+    }
+}
+
+fn part(index: u8, count: u8) -> Part {
+    Part {
+        index: index.into(),
+        count: count.into(),
     }
 }
 

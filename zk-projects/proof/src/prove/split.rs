@@ -4,9 +4,11 @@
 //! needs the whole key, so the key can be larger than the memory of WebAssembly.
 //!
 //! ```text
-//! wires ─┬──────────────> sum for each piece of A, B and L ─┬─> finish ─> proof
-//!        └─> quotient ──> sum for each piece of H ──────────┘
+//! wires ─┬─────────────────────────────────> sum for each piece of A, B and L ─┬─> finish
+//!        └─> rows ─> interpolate ─> quotient ─> sum for each piece of H ───────┘
 //! ```
+//!
+//! There is one job [`rows`]. It divides the work of the next two steps into [`parts`].
 //!
 //! Scalars are encoded as in a `.wtns`, and points as in a `.zkey`.
 //!
@@ -18,6 +20,8 @@ use ark_ec::CurveGroup;
 use ark_ec::short_weierstrass::{Affine, Projective};
 use ark_ff::Zero;
 use curves::encoding::{EncodingError, Point, SCALAR_BYTES, read_plain, read_scalar};
+use curves::fft::parts::{self, Part};
+use curves::field::Montgomery;
 use curves::msm::msm_of_integers;
 use curves::{Bn254, Group, ScalarField, Wiped};
 use ptau::binary::{Cursor, FormatError, List};
@@ -30,6 +34,9 @@ use super::{ProveError, Unblinded};
 use crate::files::zkey::KeySummary;
 use crate::key::ReadError;
 use crate::verify::{Proof, Verifier};
+
+/// The factor with which a key stores its matrices.
+const SCALE: Fr = Fr::RADIX;
 
 /// The results of [`sum`] for all pieces of each list, one after the other.
 #[derive(Clone, Copy)]
@@ -44,15 +51,30 @@ pub struct Sums<'a> {
     pub c_g1: &'a [u8],
 }
 
-/// Returns the scalars for the points H. `coefficients` is the key's section with the matrices.
+/// Returns the arguments of [`parts::interpolate`] for `count` parts, one after the other.
+/// `coefficients` is the key's section with the matrices.
 ///
 /// # Errors
 ///
 /// A coefficient or a wire is invalid, the key has another number of wires, or it lacks the rows
 /// of its public inputs.
-pub fn quotient(key: &KeySummary, coefficients: &[u8], wires: &[u8]) -> Result<Vec<u8>, ReadError> {
+pub fn rows(
+    key: &KeySummary,
+    coefficients: &[u8],
+    wires: &[u8],
+    count: usize,
+) -> Result<Vec<u8>, ReadError> {
     let wires = read_scalars(wires, key.wires() as usize)?;
-    let values = Fr::quotient(key.multiply(coefficients, &wires)?);
+    let rows = key.multiply(coefficients, &wires)?;
+    assert_eq!(rows.scale, SCALE);
+    Ok(parts::divide(&rows, count))
+}
+
+/// Returns the scalars for a part's points H. `remainders` has the results of
+/// [`parts::interpolate`] for all parts, one after the other.
+#[must_use]
+pub fn quotient(remainders: &[u8], part: Part) -> Vec<u8> {
+    let values = parts::evaluate(remainders, SCALE, part);
 
     let mut bytes = Vec::with_capacity(values.len() * SCALAR_BYTES);
     for value in values.iter() {
@@ -64,7 +86,7 @@ pub fn quotient(key: &KeySummary, coefficients: &[u8], wires: &[u8]) -> Result<V
                 .as_flattened(),
         );
     }
-    Ok(bytes)
+    bytes
 }
 
 /// Returns the sum of `scalar * point` over a piece of a list.

@@ -198,7 +198,9 @@ mod tests {
             write_plain(*wire, &mut scalars);
         }
         let private = &scalars[2 * SCALAR_BYTES..];
-        let quotient = split::quotient(&summary, coefficients, &scalars).unwrap();
+        let whole = curves::fft::parts::Part { index: 0, count: 1 };
+        let rows = split::rows(&summary, coefficients, &scalars, whole.count).unwrap();
+        let quotient = split::quotient(&curves::fft::parts::interpolate(&rows, whole), whole);
 
         let in_g1 = |points, scalars| split::sum::<g1::Config>(points, scalars).unwrap();
         let b_g1 = in_g1(b_g1, &scalars);

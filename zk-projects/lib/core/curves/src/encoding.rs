@@ -233,7 +233,7 @@ fn read_below<const N: usize>(
 }
 
 #[inline]
-fn write_words<const N: usize>(number: &BigInt<N>, out: &mut Vec<u8>) {
+pub(crate) fn write_words<const N: usize>(number: &BigInt<N>, out: &mut Vec<u8>) {
     out.extend_from_slice(number.0.map(u64::to_le_bytes).as_flattened());
 }
 

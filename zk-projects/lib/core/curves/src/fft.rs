@@ -15,6 +15,8 @@
 //!   values on the domain  --inverse-->  k remainders  --mix-->  k remainders  --forward-->  values on the coset
 //! ```
 
+pub mod parts;
+
 use ark_ff::{BigInteger, Field, PrimeField};
 use ark_poly::{EvaluationDomain, Radix2EvaluationDomain};
 use rayon::prelude::*;
@@ -97,7 +99,7 @@ impl<F: ScalarField + Prime> Job for Rows<F> {
         let root = shift.square();
         let scale = self.scale.square();
 
-        let mut values = load::<E::Lanes<F>>(self);
+        let mut values = load::<E::Lanes<F>>([self.a, self.b]);
         let count = values.len();
         let factor = &mut E::Lanes::<F>::zero_factor();
         let inverse = Tree::<E::Lanes<F>>::new(root.pow([n as u64 - 1]), F::ONE, count);
@@ -119,7 +121,7 @@ fn bit_reversed(index: usize, count: usize) -> usize {
 }
 
 /// Returns the leaves of the domain, as `(1.2 p, load 1)`.
-fn load<L: PrimeLanes<Field: ScalarField>>(Rows { a, b, .. }: Rows<L::Field>) -> Wiped<Values<L>> {
+fn load<L: PrimeLanes<Field: ScalarField>>([a, b]: [Wiped<L::Field>; 2]) -> Wiped<Values<L>> {
     let count = a.len() / L::LANES;
     let leaves = (0..count).into_par_iter().with_min_len(VECTORS_PER_TASK);
     let leaves = leaves.map(|index| {
@@ -172,18 +174,8 @@ fn store<L: PrimeLanes<Field: ScalarField>>(
 /// Turns the remainders of the domain, each times n / k, into those of the coset. `shift` is the
 /// coset's first point. Takes `(1.2 p, load 1)`, and gives `(1.01 p, load 1)`.
 fn mix<L: PrimeLanes<Field: ScalarField>>(values: &mut [Values<L>], shift: L::Field) {
-    // Write the polynomial as the sum of `X^(j n/k) p_j`, and g for `shift^(n/k)`. Remainder l of
-    // the domain is the sum of `g^(2 l j) p_j`, and that of the coset the sum of `g^((2 l + 1) j)
-    // p_j`. An inverse transform of size k gives the p_j, and so a matrix. These are half its
-    // entries.
     let k = L::LANES;
-    let g = shift.pow([values.len() as u64]);
-    let scale = L::Field::ONE / L::Field::from((2 * values.len() * k) as u64);
-    let entry = |distance: usize| {
-        let step = g.pow([2 * distance as u64 + 1]);
-        powers(step).take(k).sum::<L::Field>() * scale
-    };
-    let entries = Vec::from_iter((0..k).map(entry));
+    let entries = half_entries(shift, values.len(), k);
 
     // The entry depends only on the distance of two lanes. So the lanes l and l + k/2 of the result
     // are P + M and P - M, where P needs only the sums of such pairs of lanes, and M only their
@@ -218,6 +210,21 @@ fn mix<L: PrimeLanes<Field: ScalarField>>(values: &mut [Values<L>], shift: L::Fi
             },
         );
     });
+}
+
+/// Returns half of the entries of the matrix of [`mix`] for `k` lanes with this number of `rows`
+/// each. Entry d leads from any lane l to the lane l + d.
+fn half_entries<F: ScalarField>(shift: F, rows: usize, k: usize) -> Vec<F> {
+    // Write the polynomial as the sum of `X^(j n/k) p_j`, and g for `shift^(n/k)`. Remainder l of
+    // the domain is the sum of `g^(2 l j) p_j`, and that of the coset the sum of `g^((2 l + 1) j)
+    // p_j`. An inverse transform of size k gives the p_j, and so a matrix.
+    let g = shift.pow([rows as u64]);
+    let scale = F::ONE / F::from((2 * rows * k) as u64);
+    let entry = |distance: usize| {
+        let step = g.pow([2 * distance as u64 + 1]);
+        powers(step).take(k).sum::<F>() * scale
+    };
+    Vec::from_iter((0..k).map(entry))
 }
 
 /// Multiplies the lanes by the matrix of [`mix`]. `upper` is the mask of the upper half.

@@ -155,6 +155,12 @@ impl<S: Simd> Engine for S {
     type Lanes<F: Prime> = F::Limbs<S>;
 }
 
+/// The engine of [`Backend::SINGLE_LANE`](crate::backend::Backend::SINGLE_LANE).
+#[cfg(target_family = "wasm")]
+pub(crate) type SingleLane = u64;
+#[cfg(not(target_family = "wasm"))]
+pub(crate) type SingleLane = Words;
+
 /// The engine for a vector that multiplies numbers of 52 bits.
 #[cfg(target_arch = "x86_64")]
 pub(crate) struct Wide<S>(S);
