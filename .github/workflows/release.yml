@@ -1,4 +1,4 @@
-# A tag such as v0.5.0 builds the programs and the image, and creates the draft of a release.
+# A tag such as v0.6.0 builds the programs and the image, and creates the draft of a release.
 # Untested on GitHub: this file passes actionlint.
 name: Release
 
