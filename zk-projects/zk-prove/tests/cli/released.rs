@@ -11,13 +11,17 @@ use proof::setup::insecure_setup;
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::SeedableRng;
 use test_support::{Anvil, require, root};
+use vote::{Ballot, UntaggedBallot};
 use zk_program::{Circuit, KeyDirectory};
 
 use crate::ACCOUNT;
 use crate::shell::Shell;
 use crate::walkthroughs::build_store;
 
-const RELEASES: [&str; 2] = ["0.4.0", "0.5.0"];
+const RELEASES: &[&str] = &["0.4.0", "0.5.0", "0.6.0"];
+/// Their votes have untagged ballots, and their groups accept a removed member for a while.
+const BEFORE_0_6: &[&str] = RELEASES.split_at(2).0;
+const SINCE_0_6: &[&str] = RELEASES.split_at(2).1;
 
 /// Defines `attach APPLICATION`, with which a new user joins in the profile `new`.
 const ATTACH: &str = r#"
@@ -37,9 +41,9 @@ fn seeded_key(circuit: &Circuit) -> proof::key::ProvingKey {
 }
 
 /// Runs a script in a copy of each release's files, which has the proving keys of `circuits`.
-fn with_each_release(circuits: &[Circuit], script: &str) {
+fn with_each(releases: &[&str], circuits: &[Circuit], script: &str) {
     let keys = Vec::from_iter(circuits.iter().map(seeded_key));
-    for release in RELEASES {
+    for release in releases {
         let shell = Shell::with_ports();
         shell.run(&format!(
             r#"cp -R "$SOURCES/zk-projects/formats/{release}/." . && chmod -R go= ."#
@@ -65,7 +69,7 @@ fn notes_are_withdrawn() {
         zk-prove mixer withdraw --note ben.note --to {ACCOUNT} | grep 'Paid 1 ether'
         refused 'already withdrawn' zk-prove mixer withdraw --note cy.note --to {ACCOUNT}"
     );
-    with_each_release(&[circuit::<mixer::Withdraw>()], &script);
+    with_each(RELEASES, &[circuit::<mixer::Withdraw>()], &script);
 }
 
 #[test]
@@ -78,7 +82,7 @@ fn tokens_are_found_and_spent() {
         zk-prove token send --wallet ann.seed --to $(cat ben.address) 2.5
         zk-prove token balance --wallet ann.seed | grep 'Balance: 995 tokens'"
     );
-    with_each_release(&[circuit::<token_transfer::JoinSplit>()], &script);
+    with_each(RELEASES, &[circuit::<token_transfer::JoinSplit>()], &script);
 }
 
 #[test]
@@ -94,7 +98,7 @@ fn users_log_in_with_their_passwords() {
         zk-prove password prove --service vault --user zoe --key zoe.key --user-password-file typed \
             --context 7 --commitment $(cat zoe.commitment) --keys zk-profile/keys/password
         grep $(cat zoe.commitment) proof/public.json";
-    with_each_release(&[circuit::<password_verifier::Login>()], script);
+    with_each(RELEASES, &[circuit::<password_verifier::Login>()], script);
 }
 
 #[test]
@@ -106,15 +110,17 @@ fn members_signal_and_the_group_changes() {
 
         zk-prove merkle new-identity --secret di.secret > di.leaf
         zk-prove merkle add --leaves di.leaf | grep 'in all: 4'
-        zk-prove merkle remove --leaves di.leaf | grep 'for 600 more seconds'";
-    with_each_release(&[circuit::<merkle_proof::Membership>()], script);
+        zk-prove merkle remove --leaves di.leaf > removal";
+    let circuits = [circuit::<merkle_proof::Membership>()];
+
+    let delayed = format!("{script}; grep 'for 600 more seconds' removal");
+    with_each(BEFORE_0_6, &circuits, &delayed);
+    let immediate = format!("{script}; [[ $(< removal) != *'more seconds'* ]]");
+    with_each(SINCE_0_6, &circuits, &immediate);
 }
 
-fn circuits_of_a_vote() -> [Circuit; 2] {
-    [
-        circuit::<vote::UntaggedBallot>(),
-        circuit::<vote::Decryption>(),
-    ]
+fn circuits_of_a_vote<B: R1csCircuit>() -> [Circuit; 2] {
+    [circuit::<B>(), circuit::<vote::Decryption>()]
 }
 
 #[test]
@@ -128,9 +134,15 @@ fn open_vote_is_finished_beside_a_new_one() {
         deploy='zk-prove vote deploy --question Lunch? --option pizza --option soup --until 30000d
             --voter-list leaves.txt --trustee-list trustees.txt'
         $deploy | grep 'already deployed'
-        $deploy --vote second | grep vote-ballot-verifier
-        $deploy --vote third --keys zk-profile/keys/vote 2>&1 | grep "WARNING: .* find the voter's ballot""#;
-    with_each_release(&circuits_of_a_vote(), script);
+        $deploy --vote second | grep vote-ballot-verifier"#;
+    with_each(SINCE_0_6, &circuits_of_a_vote::<Ballot>(), script);
+
+    let with_old_keys = format!(
+        r#"{script}
+        $deploy --vote third --keys zk-profile/keys/vote 2>&1 | grep "WARNING: .* find the voter's ballot""#
+    );
+    let untagged = circuits_of_a_vote::<UntaggedBallot>();
+    with_each(BEFORE_0_6, &untagged, &with_old_keys);
 }
 
 #[test]
@@ -139,11 +151,20 @@ fn served_vote_reaches_its_result() {
     require("curl");
     let script = r#"url=http://127.0.0.1:8006
         zk-prove vote serve --vote tea --question Tea? --option yes --option no --until 30000d --url $url --listen 127.0.0.1:8006 &
-        until [[ $(curl -s $url/paper) = *'"untagged"'* ]]; do kill -0 $!; sleep 0.1; done
+        until [[ $(curl -s $url/paper) = *\"$circuit\"* ]]; do kill -0 $!; sleep 0.1; done
         ZK_PROVE_CHOICE=no zk-prove vote cast --vote tea --member ben.secret
         until [[ $(curl -s $url/state) = *'"result"'* ]]; do kill -0 $!; sleep 0.1; done
         zk-prove vote audit --vote tea --json | tr -d ' \n' | grep -F '"counts":[1,1]'"#;
-    with_each_release(&circuits_of_a_vote(), script);
+    with_each(
+        BEFORE_0_6,
+        &circuits_of_a_vote::<UntaggedBallot>(),
+        &format!("circuit=untagged\n{script}"),
+    );
+    with_each(
+        SINCE_0_6,
+        &circuits_of_a_vote::<Ballot>(),
+        &format!("circuit=tagged\n{script}"),
+    );
 }
 
 #[test]
@@ -160,7 +181,7 @@ fn holder_logs_in_and_the_issuer_continues() {
 
         zk-prove login issue --enrolment ben.enrolment --born 1990-01-31 --region GB | grep 'list: 2'
         zk-prove login revoke --holder $(grep -o '[0-9a-f]\{64\}' issued.txt) | grep 'list: 1'"#;
-    with_each_release(&[circuit::<login::Credential>()], script);
+    with_each(RELEASES, &[circuit::<login::Credential>()], script);
 }
 
 #[test]
@@ -169,14 +190,18 @@ fn pending_transfer_leaves_the_rollup() {
     let script = "attach rollup
         zk-prove rollup run --once
         zk-prove rollup withdraw --wallet ann.wallet | grep '2 ether'";
-    with_each_release(&[circuit::<rollup::Batch<2>>()], script);
+    with_each(RELEASES, &[circuit::<rollup::Batch<2>>()], script);
 }
 
 #[test]
 #[ignore = "slow"]
 fn light_client_is_attached() {
     let quorum = circuit::<light_client::statement::Quorum>();
-    with_each_release(&[quorum], "attach light-client | grep 'match the chain'");
+    with_each(
+        RELEASES,
+        &[quorum],
+        "attach light-client | grep 'match the chain'",
+    );
 }
 
 #[test]
@@ -192,7 +217,7 @@ fn journal_finishes_an_interrupted_deployment() {
         "export ETH_RPC_URL={}; empty=$(cast rpc evm_snapshot)\n{script}\ncast rpc evm_revert $empty",
         anvil.url()
     );
-    with_each_release(&[circuit::<password_verifier::Login>()], &script);
+    with_each(RELEASES, &[circuit::<password_verifier::Login>()], &script);
 }
 
 #[test]
@@ -213,15 +238,14 @@ fn files_of_a_later_release_are_refused() {
 fn files_of_this_build_can_be_recorded() {
     build_store();
     let shell = Shell::with_ports();
-    let [untagged, trustee] = circuits_of_a_vote();
+    let [ballot, trustee] = circuits_of_a_vote::<Ballot>();
     for circuit in [
         circuit::<password_verifier::Login>(),
         circuit::<merkle_proof::Membership>(),
         circuit::<mixer::Withdraw>(),
         circuit::<token_transfer::JoinSplit>(),
         circuit::<login::Credential>(),
-        circuit::<vote::Ballot>(),
-        untagged,
+        ballot,
         trustee,
         circuit::<rollup::Batch<2>>(),
         circuit::<light_client::statement::Quorum>(),
