@@ -13,6 +13,9 @@ use zk_program::MappedFile;
 
 use crate::error::CliError;
 
+/// The first bytes of a witness file of Noir.
+const GZIP: &[u8] = &[0x1f, 0x8b];
+
 /// Reads a whole file. The path `-` means standard input.
 pub(crate) fn read(path: &Path) -> Result<Vec<u8>, CliError> {
     if path == Path::new("-") {
@@ -30,12 +33,19 @@ pub(crate) fn read_text(path: &Path) -> Result<Zeroizing<Vec<u8>>, CliError> {
     decode(path, &Zeroizing::new(read(path)?))
 }
 
-/// Like [`read_text`], but refuses a file that other users may read.
+/// Reads the inputs of a program: a text, or the witness file of `nargo execute`. Refuses a file
+/// that other users may read.
 pub(crate) fn read_private(path: &Path) -> Result<Zeroizing<Vec<u8>>, CliError> {
-    if path == Path::new("-") {
-        return read_text(path);
+    let content = Zeroizing::new(if path == Path::new("-") {
+        read(path)?
+    } else {
+        secrets::read_private(path)?
+    });
+
+    if content.starts_with(GZIP) {
+        return Ok(content);
     }
-    decode(path, &Zeroizing::new(secrets::read_private(path)?))
+    decode(path, &content)
 }
 
 fn decode(path: &Path, content: &[u8]) -> Result<Zeroizing<Vec<u8>>, CliError> {

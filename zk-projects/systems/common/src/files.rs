@@ -29,19 +29,24 @@ pub fn read_text(path: &Path) -> Result<Vec<u8>> {
     text::decode(&read(path)?).with_context(|| format!("cannot read {}", path.display()))
 }
 
-/// Reads a text file with secrets, which only its owner may be able to open. The path `-` means
-/// standard input.
+/// Reads the exact bytes of a file with secrets, which only its owner may be able to open. The path
+/// `-` means standard input.
 pub fn read_secret(path: &Path) -> Result<Zeroizing<Vec<u8>>> {
-    let mut bytes = Zeroizing::new(Vec::new());
-    if path == Path::new("-") {
-        let read = io::stdin().read_to_end(&mut bytes);
-        read.context("cannot read standard input")?;
-    } else {
-        *bytes = secrets::read_private(path).map_err(|error| anyhow!("{error}"))?;
+    if path != Path::new("-") {
+        let bytes = secrets::read_private(path).map_err(|error| anyhow!("{error}"))?;
+        return Ok(Zeroizing::new(bytes));
     }
 
-    let text = text::decode(&bytes).with_context(|| format!("cannot read {}", path.display()))?;
-    Ok(Zeroizing::new(text))
+    let mut bytes = Zeroizing::new(Vec::new());
+    let read = io::stdin().read_to_end(&mut bytes);
+    read.context("cannot read standard input")?;
+    Ok(bytes)
+}
+
+/// Like [`read_secret`], for a text file. See [`text::decode`].
+pub fn read_secret_text(path: &Path) -> Result<Zeroizing<Vec<u8>>> {
+    let text = text::decode(&read_secret(path)?).map(Zeroizing::new);
+    text.with_context(|| format!("cannot read {}", path.display()))
 }
 
 /// Writes a file, and creates its directory if necessary. The file gets its name only when it is
@@ -91,4 +96,29 @@ pub fn read_proof(path: &Path, protocol: &str) -> Result<Vec<u8>> {
         .strip_prefix("0x")
         .and_then(|digits| hex::decode(digits).ok())
         .with_context(|| format!("{name}: `proof` is not 0x followed by hexadecimal bytes"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn private_file(content: &[u8]) -> tempfile::NamedTempFile {
+        let mut file = tempfile::NamedTempFile::new().unwrap();
+        io::Write::write_all(&mut file, content).unwrap();
+        file
+    }
+
+    /// The zkVM proves the digest of a file, which may be a segment of the store.
+    #[test]
+    fn secret_keeps_its_null_bytes_and_its_byte_order_mark() {
+        for content in [&b"\0\x01"[..], b"\xef\xbb\xbfa", b"\xff\xfea\0"] {
+            assert_eq!(*read_secret(private_file(content).path()).unwrap(), content);
+        }
+    }
+
+    #[test]
+    fn secret_text_may_be_utf16() {
+        let file = private_file(b"\xff\xfe{\0}\0");
+        assert_eq!(*read_secret_text(file.path()).unwrap(), b"{}");
+    }
 }

@@ -189,7 +189,8 @@ fn setup(ptau: Option<&Path>, out: &Path) -> Result<Report> {
 }
 
 fn prove(keys: &Path, input: &Path, out: &Path) -> Result<Report> {
-    let input = proof::input::read::<Membership>(&files::read_secret(input)?).context("input")?;
+    let input =
+        proof::input::read::<Membership>(&files::read_secret_text(input)?).context("input")?;
 
     progress("proving");
     let (keys, loading_ms) = timed(|| Keys::load(keys));

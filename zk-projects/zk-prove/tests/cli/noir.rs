@@ -77,6 +77,7 @@ mod with_noir {
             ends_with(1, at, &format!("{prove} --input oracle.toml")).contains("nargo execute")
         );
         done(at, &format!("{prove} --input oracle.gz"));
+        done(at, "demo oracle.json --input oracle.gz");
     }
 
     #[test]

@@ -111,8 +111,8 @@ pub(crate) fn run(command: Command) -> Result<Report> {
             Ok(keys_created(&setup(&count, ptau.as_deref(), &out)?, &out))
         }
         Command::Member { keys, input, out } => {
-            let input =
-                proof::input::read::<Membership>(&files::read_secret(&input)?).context("input")?;
+            let input = proof::input::read::<Membership>(&files::read_secret_text(&input)?)
+                .context("input")?;
             member(&keys, &input.public, &input.private, &out)
         }
         Command::Prove { keys, out, members } => prove(&keys, &members, &out),
