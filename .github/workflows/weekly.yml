@@ -1,4 +1,4 @@
-# The searches that take too long for each night.
+# The searches and tests that take too long for each night.
 # Untested on GitHub: this file passes actionlint.
 name: Weekly
 
@@ -67,3 +67,13 @@ jobs:
         with:
           name: fuzz-${{ strategy.job-index }}
           path: ${{ matrix.crate }}/fuzz/artifacts
+
+  zkvm:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: cargo test --locked --release
+        working-directory: zk-projects/systems/zkvm
