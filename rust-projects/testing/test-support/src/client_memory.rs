@@ -25,8 +25,8 @@ pub fn info_number(port: u16, field: &str) -> u64 {
 /// more than 8 MiB, in several ways.
 ///
 /// # Panics
-/// Panics unless the server evicts or turns away all but one of these clients, stays small, and
-/// still serves a client with small requests.
+/// Panics unless the server evicts all but one of these clients, stays small, and still serves a
+/// client with small requests.
 pub fn check_client_memory_budget(port: u16, process: u32) {
     const CLIENTS: u64 = 30;
     let value = "x".repeat(1 << 20);
@@ -42,11 +42,13 @@ pub fn check_client_memory_budget(port: u16, process: u32) {
         argument.repeat(8),
         &value[..500_000]
     );
+    // A node gives Redis clients 10 MiB. It may refuse a larger transaction without an eviction.
+    let open_transaction = format!("MULTI\r\n{}", set.repeat(9));
 
     for (name, requests) in [
         ("unread replies", unread_replies),
         ("half a request", half_request),
-        ("an open MULTI", format!("MULTI\r\n{}", set.repeat(10))),
+        ("an open MULTI", open_transaction),
     ] {
         let evicted = info_number(port, "evicted_clients");
         let clients: Vec<_> = (0..CLIENTS).map(|_| send(port, &requests)).collect();
