@@ -34,8 +34,8 @@ const KEY_STRIDE: usize = 2_654_435_761;
 const VALUE_SOURCE_BYTES: usize = 1 << 20;
 /// One in this many keys expires.
 const EXPIRING_DIVISOR: usize = 10;
-/// Time in which the client must give a key its expiry time.
-const EXPIRE_TIME_PER_KEY: Duration = Duration::from_micros(20);
+/// One in this many of the expiring keys takes part in a trial of how long it takes to set a TTL.
+const TRIAL_DIVISOR: u32 = 50;
 
 /// Measures `kvs-server` and Valkey.
 pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
@@ -166,11 +166,21 @@ fn expire(server: &Server, keys: usize) -> Result<Figures> {
     let expiring = keys / EXPIRING_DIVISOR;
     eprintln!("bench: letting {expiring} keys expire");
 
-    let due = SystemTime::now() + EXPIRE_TIME_PER_KEY * expiring as u32;
-    let due_ms = due.duration_since(SystemTime::UNIX_EPOCH)?.as_millis();
-    let command = |number| format!("PEXPIREAT {} {due_ms}", key(number * EXPIRING_DIVISOR));
     let mut client = server.connect()?;
-    client.call_all((0..expiring).map(command), KEYS_PER_MSET * DEPTH)?;
+    let mut expire_at = |count: usize, time: SystemTime| {
+        let time_ms = time.duration_since(SystemTime::UNIX_EPOCH)?.as_millis();
+        let command = |number| format!("PEXPIREAT {} {time_ms}", key(number * EXPIRING_DIVISOR));
+        client.call_all((0..count).map(command), KEYS_PER_MSET * DEPTH)
+    };
+
+    // All keys need their expiry time before it comes. Allow twice the time that the trial
+    // suggests.
+    let tomorrow = SystemTime::now() + Duration::from_hours(24);
+    let ((), trial_s) = timed(|| expire_at(expiring / TRIAL_DIVISOR as usize, tomorrow))?;
+    let allowed = Duration::from_secs_f64(trial_s) * TRIAL_DIVISOR * 2 + Duration::from_secs(1);
+    eprintln!("bench: they expire in {allowed:.0?}");
+    let due = SystemTime::now() + allowed;
+    expire_at(expiring, due)?;
 
     let remaining = due.duration_since(SystemTime::now());
     thread::sleep(remaining.map_err(|_| "the server sets expiry times too slowly")?);
